@@ -161,8 +161,8 @@ func planAgentRemoval(ctx context.Context, o RemoveOptions,
 	idle := st.Phase().InPair() || st.Phase() == failover.Starting
 	if err == nil && !idle && !o.Force {
 		return ui.Hint(fmt.Errorf("the pair needs this agent now: its role is %s", st.Role),
-			"wait until `twok status` shows both members; or give --yes, "+
-				"and if the role is fenced stop etcd's unit first")
+			"wait until `twok status` shows both members; or pass --yes, and if this member is fenced, "+
+				"stop etcd's unit first")
 	}
 	supervising, err := installedUnit(superviseUnit)
 	if err != nil || supervising == nil {
@@ -177,7 +177,7 @@ func planAgentRemoval(ctx context.Context, o RemoveOptions,
 		r.Restore = cmp.Or(supervising.Get("Conflicts"), "etcd.service")
 	case !o.Force:
 		return ui.Hint(fmt.Errorf("%s runs etcd, and there is no other unit to run it", superviseUnit),
-			"give --yes to stop etcd too")
+			"pass --yes to stop etcd too")
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func checkAgent(ctx context.Context, in *installation, trial *systemd.Trial) err
 		Checks []check.Result         `json:"checks"`
 	}
 	if jerr := json.Unmarshal([]byte(out), &report); jerr != nil {
-		return cmp.Or(err, fmt.Errorf("the result of the check: %w", jerr))
+		return cmp.Or(err, fmt.Errorf("parse the result of the check: %w", jerr))
 	}
 	for i, r := range report.Checks {
 		fixedByDropIn := r.Name == "etcd-restart" || r.Name == "start-limit" ||
@@ -50,7 +50,7 @@ func checkAgent(ctx context.Context, in *installation, trial *systemd.Trial) err
 		return err
 	}
 	if refused := check.Names(report.Checks, check.Refused); len(refused) > 0 {
-		err := fmt.Errorf("nothing was installed: the check refuses: %s", strings.Join(refused, ", "))
+		err := fmt.Errorf("nothing was installed: these checks failed: %s", strings.Join(refused, ", "))
 		byArbiter := slices.Contains(refused, "arbiter-probe") || slices.Contains(refused, "record")
 		if missing := in.missingArbiterFiles(); missing != "" && byArbiter {
 			err = fmt.Errorf("%w. If the arbiter has its own CA and a token, copy them here: "+
@@ -62,9 +62,9 @@ func checkAgent(ctx context.Context, in *installation, trial *systemd.Trial) err
 	if slices.Contains(check.Names(report.Checks, check.OK), "etcd-restart") {
 		return nil
 	}
-	fmt.Fprintln(w, "\ntwok cannot tell whether anything starts etcd again when it exits. The agent "+
-		"stops etcd to take over,\nand to rejoin. If etcd then stays down, nobody can write until you "+
-		"start it, even when the fault is over.")
+	fmt.Fprintln(w, "\ntwok cannot tell whether anything restarts etcd when it exits. The agent "+
+		"stops etcd to take over\nand to rejoin. If etcd then stays down, "+
+		"all writes fail until you start it, even after the fault is over.")
 	if in.options.Confirm == nil || in.service.IsInstalled() {
 		return nil
 	}
@@ -85,7 +85,7 @@ func agentReady(ctx context.Context, in *installation) (string, bool) {
 	listen := in.get("health-listen")
 	st, _, err := AgentHealth(ctx, listen)
 	if err != nil {
-		return "an answer at " + listen, false
+		return "a response from " + listen, false
 	}
 	if st.Why() != failover.VoteUnsure || in.unsureSince.IsZero() {
 		in.unsureSince = time.Now()
@@ -113,17 +113,16 @@ func evaluateAgent(st agent.Status, healthy bool, unsureFor time.Duration) (stri
 	case why == failover.ModeObserve || why == failover.ModeOff:
 		return "not armed, because its mode is " + st.Mode, true
 	case unpaired && st.Phase() == failover.Following:
-		return "not armed yet. Install the agent at the other member, which leads, " +
-			"if it has none. That agent arms both.", true
+		return "not armed yet. Install the agent on the other member (the leader) if it has none. " +
+			"That agent arms both.", true
 	case why == failover.VoteUnsure && unsureFor >= otherAgentsNote && len(st.Warnings) == 0:
-		return "not armed yet. Install or upgrade the agent at the other member, " +
-			"and both are armed.", true
+		return "not armed yet. Install or upgrade the agent on the other member to arm both.", true
 	case len(st.Warnings) > 0:
 		return "these checks to pass: " + strings.Join(st.Warnings, ", "), false
 	case why == failover.StoreNotTried:
 		return "the probe of the arbiter's store", false
 	case st.WaitingFor == st.Reason || st.Stuck.Is():
-		return fmt.Sprintf("the end of %s: %s", st.Reason, st.Remedy), false
+		return fmt.Sprintf("%s to clear: %s", st.Reason, st.Remedy), false
 	}
 	return st.WaitingFor, false
 }

@@ -23,7 +23,7 @@ func (in *installation) join(ctx context.Context) error {
 		"arbiter-ca-file", "arbiter-token-file", "arbiter-user", "arbiter-password-file",
 	} {
 		if in.isGiven(flag) && in.get(flag) != "" {
-			return ui.UsageError("a join token has the arbiter's CA and its token: leave out --%s", flag)
+			return ui.UsageError("a join token already contains the arbiter's CA and token: omit --%s", flag)
 		}
 		in.Settings.Set(setting.Variable(flag), "")
 	}
@@ -40,7 +40,7 @@ func (in *installation) join(ctx context.Context) error {
 	record, err := url.Parse(in.get("arbiter"))
 	if err != nil || record.Scheme != "https" {
 		return ui.Hint(ui.UsageError("the join token is not for the arbiter %s",
-			redact.URLs(in.get("arbiter"))), "give --arbiter "+ui.Printable(token.url))
+			redact.URLs(in.get("arbiter"))), "set --arbiter "+ui.Printable(token.url))
 	}
 	former, hadCA, err := in.formerArbiter(token)
 	if err != nil {
@@ -50,7 +50,7 @@ func (in *installation) join(ctx context.Context) error {
 	named, parseErr := url.Parse(token.url)
 	mayHaveMoved := parseErr == nil && named.Host != record.Host && !in.isGiven("arbiter")
 	if err != nil && mayHaveMoved {
-		fmt.Fprintf(in.options.Log, "the arbiter of the join token is not at %s: %s\n",
+		fmt.Fprintf(in.options.Log, "the join token's arbiter was not found at %s: %s\n",
 			record.Host, ui.OneLine(err.Error()))
 		record.Host = named.Host
 		in.Settings.Set(setting.Variable("arbiter"), record.String())
@@ -82,26 +82,27 @@ func (in *installation) formerArbiter(token joinToken) (url string, hadCA bool, 
 	return url, ca != nil && publicKeyHash(ca) == token.caHash, cmp.Or(urlErr, fileErr)
 }
 
-const printsToken = "`twok service install arbiter` prints the newest join token at the " +
+const printsToken = "`twok service install arbiter` prints the current join token on the " +
 	"arbiter's machine"
 
 // joinHint says what to do if the server of a record did not prove to be the token's.
 func joinHint(err error, record *url.URL) string {
 	if _, ok := errors.AsType[x509.HostnameError](err); ok {
-		return "its certificate lacks this address, as behind NAT: run `twok service install arbiter " +
-			"--host " + record.Hostname() + "` at the arbiter's machine, and this command again"
+		return "its certificate does not include this address, which can happen behind NAT: run `twok " +
+			"service install arbiter --host " + record.Hostname() +
+			"` on the arbiter's machine, then run this command again"
 	}
 	if _, ok := errors.AsType[x509.CertificateInvalidError](err); ok {
 		return "check this machine's clock; `twok service install arbiter` renews the certificate"
 	}
 	if errors.Is(err, errOtherCA) {
-		return "either the token is outdated, and " + printsToken + "; or a proxy ends TLS, and a " +
-			"join token accepts only the arbiter's own certificate: let the proxy pass TCP through, or " +
-			"give --arbiter, --arbiter-token-file and the proxy's --arbiter-ca-file in place of --join"
+		return "either the token is outdated, and " + printsToken + "; or a proxy terminates TLS, and " +
+			"a join token accepts only the arbiter's own certificate: let the proxy pass TCP through, " +
+			"or set --arbiter, --arbiter-token-file and the proxy's --arbiter-ca-file instead of --join"
 	}
-	return "this machine must reach that port. If the arbiter has another address from here, as " +
-		"behind NAT, run `twok service install arbiter --host ADDRESS` at its machine, and use the " +
-		"token that it prints; --arbiter gives another port"
+	return "this machine must be able to reach that port. If the arbiter has a different address " +
+		"from here, for example behind NAT, run `twok service install arbiter --host ADDRESS` on its " +
+		"machine and use the token that it prints; --arbiter sets a different port"
 }
 
 // addFile gives a setting a file beside the settings.

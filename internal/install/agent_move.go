@@ -111,7 +111,7 @@ func (in *installation) movePair(ctx context.Context) (err error) {
 		return err
 	}
 	if !facts.hasRecord {
-		in.next = append(in.next, "Run the same command at the other member.")
+		in.next = append(in.next, "Run the same command on the other member.")
 	}
 	return in.rebind(ctx, trial, facts.leavesWorkingArbiter())
 }
@@ -133,14 +133,14 @@ func (f moveFacts) decide() (question string, err error) {
 	switch {
 	case f.foreign:
 		return "", ui.Hint(errors.New("nothing was installed: the key holds another cluster's record"),
-			"give --arbiter with a name of this pair's own at its end")
+			"set --arbiter to a URL that ends in a name unique to this pair")
 	case f.superseded && f.alone:
 		return "stop this member and set its writes aside, as the new record names the other one", nil
 	case f.overridden && !f.superseded:
-		return "", ui.Hint(errors.New("nothing was installed: an overridden member takes writes"),
-			"stop its etcd, and run this at the other member first: docs/tasks/split-brain.md")
+		return "", ui.Hint(errors.New("nothing was installed: an overridden member is accepting writes"),
+			"stop its etcd, and run this on the other member first: docs/tasks/split-brain.md")
 	case f.leavesWorkingArbiter():
-		return "move the pair away from an arbiter that works", nil
+		return "move the pair away from a working arbiter", nil
 	}
 	return "", nil
 }
@@ -161,7 +161,7 @@ func (in *installation) moveFacts(ctx context.Context, rec arbiter.Record) moveF
 	out, exitErr := cmd.Output()           // it fails for each pair that is not protected
 	var pair status.Pair
 	if err := json.Unmarshal(out, &pair); err != nil {
-		fmt.Fprintln(in.options.Log, "warning: twok status shows nothing:", cmp.Or(exitErr, err))
+		fmt.Fprintln(in.options.Log, "warning: twok status returned no result:", cmp.Or(exitErr, err))
 	}
 	f.overridden = pair.State == status.Overridden
 	f.oldWorks = pair.Arbiter.State == "ok"
@@ -216,7 +216,7 @@ func (in *installation) rebind(ctx context.Context, trial *systemd.Trial, needsL
 	if failure != nil && failure.Code == bind.ExitNoLeader {
 		if needsLeader {
 			return ui.Hint(errors.New("nothing was installed: "+failure.Message),
-				"run this first at a member that has a leader")
+				"run this first on a member that has a leader")
 		}
 		fmt.Fprintln(in.options.Log, "only this agent is moved:", ui.OneLine(failure.Message))
 		return nil
@@ -230,9 +230,10 @@ func evaluateMoved(st agent.Status) (string, bool) {
 	case phase.HasLeader(), phase == failover.Starting:
 		return "", false
 	case st.Why() == failover.RecordAbsent:
-		return "it uses this arbiter, which has no record yet. Only if the other member is gone for " +
-			"good, force a claim as twok status says.", true
+		return "it uses this arbiter, which has no record yet. " +
+			"Only if the other member is permanently gone, force a claim as twok status describes.", true
 	}
 	isOut := st.Phase() == failover.Lost || st.Phase() == failover.Fenced || st.Phase().Rejoins()
-	return "it uses this arbiter, and its member is out: see twok status", isOut && st.Arbiter == "ok"
+	return "it uses this arbiter, and its member is out of the cluster: see twok status",
+		isOut && st.Arbiter == "ok"
 }

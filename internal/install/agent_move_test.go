@@ -37,7 +37,7 @@ func TestJoinHints(t *testing.T) {
 	for err, want := range map[error]string{
 		x509.HostnameError{}:   "--host nat.example`",
 		os.ErrDeadlineExceeded: "--host ADDRESS",
-		errOtherCA:             "a proxy ends TLS",
+		errOtherCA:             "a proxy terminates TLS",
 	} {
 		if got := joinHint(err, &url.URL{Host: "nat.example:7379"}); !strings.Contains(got, want) {
 			t.Errorf("%T: %s", err, got)

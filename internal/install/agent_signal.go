@@ -23,7 +23,7 @@ func planSignal(ctx context.Context, in *installation) (string, error) {
 	etcd, err := in.findEtcd(ctx)
 	if supervising != nil || etcd.Unit == superviseUnit {
 		return "", ui.Hint(ui.UsageError("the agent supervises etcd here, in %s", superviseUnit),
-			"give etcd's command after -- again, or run `twok service remove agent` first")
+			"pass etcd's command after -- again, or run `twok service remove agent` first")
 	}
 	if errors.Is(err, etcdprocess.ErrNotRunning) {
 		return planWithoutEtcd(ctx, in)
@@ -77,12 +77,13 @@ func (in *installation) findEtcd(ctx context.Context) (etcdprocess.Local, error)
 func planWithoutEtcd(ctx context.Context, in *installation) (dataDir string, err error) {
 	dataDir = in.get("data-dir")
 	if dataDir == "" || !in.options.SkipCheck && !in.dryRun {
-		return "", ui.Hint(errors.New("no etcd runs on this machine, or none on that data directory"),
-			"start etcd; if its member has to rejoin first, give --data-dir and --skip-check")
+		return "",
+			ui.Hint(errors.New("etcd is not running on this machine, or not with that data directory"),
+				"start etcd; if its member has to rejoin first, set --data-dir and --skip-check")
 	}
 	in.User, err = systemd.OwnerOf(dataDir)
 	if err != nil {
-		return "", ui.Hint(err, "--data-dir is etcd's data directory")
+		return "", ui.Hint(err, "--data-dir must be etcd's data directory")
 	}
 	unit, err := stoppedEtcdUnit(ctx)
 	if err := errors.Join(err, in.keepRoot()); err != nil {

@@ -52,7 +52,7 @@ func (in *installation) storeCloudCredentials(scheme string) error {
 	given := in.isGiven(flag) && in.get(flag) != ""
 	switch {
 	case given && !isCloud:
-		return ui.UsageError("--%s is for an --arbiter with azblob:// or gs://", flag)
+		return ui.UsageError("--%s applies only to an --arbiter with azblob:// or gs://", flag)
 	case given:
 		return nil
 	case !isCloud:

@@ -33,7 +33,8 @@ func planSupervise(ctx context.Context, in *installation) (dataDir string, err e
 		in.command[0], err = filepath.Abs(in.command[0])
 	}
 	if err != nil {
-		return "", ui.Hint(ui.WithCode(err, ui.ExitUsage), "etcd's program is the first word after --")
+		return "",
+			ui.Hint(ui.WithCode(err, ui.ExitUsage), "the first argument after -- must be the etcd binary")
 	}
 	in.Unit, err = systemd.Shipped("systemd/"+superviseUnit, in.Program)
 	if err != nil {
@@ -51,9 +52,10 @@ func planSupervise(ctx context.Context, in *installation) (dataDir string, err e
 		return "", err
 	}
 	if running.PID != 0 && !sameFile(dataDir, running.DataDir) {
-		return "", ui.Hint(ui.UsageError("etcd runs on %s, but the command after -- would use %s",
+		return "", ui.Hint(ui.UsageError("etcd is running with the data directory %s, "+
+			"but the command after -- would use %s",
 			running.DataDir, dataDir),
-			"give etcd's own command, which `systemctl cat "+running.Unit+"` shows")
+			"pass etcd's own command, which `systemctl cat "+running.Unit+"` shows")
 	}
 	in.User, err = etcdAccount(running, dataDir)
 	if err != nil {
@@ -88,8 +90,8 @@ func (in *installation) checkRejoinAfterRestart(ctx context.Context) error {
 	if err != nil || !st.Armed || st.Etcd.Mode != "supervise" {
 		return nil
 	}
-	return ui.Hint(fmt.Errorf("this member would hand over as %s restarts, and in mode %s it "+
-		"could not rejoin", superviseUnit, mode),
+	return ui.Hint(fmt.Errorf("this member would hand over when %s restarts, "+
+		"and in mode %s it could not rejoin", superviseUnit, mode),
 		"run `twok pause`, this command with --skip-check, and `twok resume`; "+
 			"writes stop while etcd restarts")
 }
@@ -140,8 +142,9 @@ func (in *installation) replaceUnit(ctx context.Context, running etcdprocess.Loc
 	case running.PID == 0 || former == superviseUnit:
 		former, err = stoppedEtcdUnit(ctx)
 	case former == "":
-		err = ui.Hint(fmt.Errorf("etcd is process %d, which no systemd unit runs", running.PID),
-			"stop that etcd and whatever restarts it; or leave out --, and the agent runs beside it")
+		err = ui.Hint(fmt.Errorf("etcd is process %d, which is not managed by a systemd unit",
+			running.PID),
+			"stop that etcd and whatever restarts it; or omit -- to run the agent alongside it")
 	}
 	in.Replaces = []string{agentUnit}
 	in.Unit.Set("EnvironmentFile", in.service.SettingsFile)
@@ -157,7 +160,7 @@ func (in *installation) replaceUnit(ctx context.Context, running etcdprocess.Loc
 		func(file string) bool { return strings.TrimPrefix(file, "-") == in.service.SettingsFile })
 	in.checkEnv, err = s.Environ()
 	if err != nil {
-		return fmt.Errorf("the variables of %s: %w", former, err)
+		return fmt.Errorf("the environment variables of %s: %w", former, err)
 	}
 	in.Replaces = append(in.Replaces, former)
 	in.Unit.Rename("etcd.service", former)
@@ -186,8 +189,8 @@ func (in *installation) commandDataDir() (string, error) {
 		dataDir = etcd.Path(etcd.Flags.DataDir)
 	}
 	if !filepath.IsAbs(dataDir) {
-		return "", ui.Hint(ui.UsageError("etcd's command names no absolute data directory"),
-			"give etcd an absolute --data-dir; if the command is a wrapper, give it to the agent")
+		return "", ui.Hint(ui.UsageError("etcd's command does not specify an absolute data directory"),
+			"pass an absolute --data-dir to etcd; if the command is a wrapper, pass it to the agent")
 	}
 	return dataDir, nil
 }

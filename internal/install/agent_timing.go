@@ -32,10 +32,10 @@ func downtimeLines(claimAfter, election time.Duration) []string {
 		"and etcd's election timeout is %v.", downtime, claimAfter, election)}
 	if shortest := max(shippedClaimAfter, election); claimAfter > shortest {
 		lines = append(lines,
-			fmt.Sprintf("--claim-after %v at both members would shorten that.", shortest))
+			fmt.Sprintf("--claim-after %v on both members would shorten that.", shortest))
 	}
 	if 2*election > shippedClaimAfter {
-		lines = append(lines, fmt.Sprintf("For %v, give etcd --election-timeout 1000 and "+
+		lines = append(lines, fmt.Sprintf("For %v, run etcd with --election-timeout 1000 and "+
 			"--heartbeat-interval 100: docs/tasks/claim-after.md#slow-timers.", shippedClaimAfter))
 	}
 	return lines

@@ -113,7 +113,7 @@ func checkArbiter(ctx context.Context, in *installation, trial *systemd.Trial) e
 		stop()
 	}
 	if err := cmd.Wait(); !serves {
-		err = cmp.Or(err, errors.New("the server exited at once"))
+		err = cmp.Or(err, errors.New("the server exited immediately"))
 		return in.checkError(ctx, trial, err, stderr.String())
 	}
 	if s, err := systemd.Show(ctx, in.Name); err != nil || s.PID != 0 {
@@ -122,7 +122,7 @@ func checkArbiter(ctx context.Context, in *installation, trial *systemd.Trial) e
 	l, err := net.Listen("tcp", in.get("listen"))
 	if err != nil {
 		return ui.Hint(fmt.Errorf("nothing was installed: %w", err),
-			"stop what listens there, or give another --listen")
+			"stop the process that listens there, or set a different --listen")
 	}
 	return l.Close()
 }
@@ -131,7 +131,7 @@ func checkArbiter(ctx context.Context, in *installation, trial *systemd.Trial) e
 // its clients.
 func arbiterReady(ctx context.Context, in *installation) (string, bool) {
 	if _, _, err := getLocal(ctx, in.get("listen"), "/"); err != nil {
-		return "an answer at " + in.get("listen"), false
+		return "a response from " + in.get("listen"), false
 	}
-	return "it serves at " + in.get("listen"), true
+	return "serving at " + in.get("listen"), true
 }

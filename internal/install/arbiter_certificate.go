@@ -27,8 +27,9 @@ func (in *installation) serverCertificate() (hosts []string, ca string, err erro
 		if ip := net.ParseIP(host); ip != nil {
 			host = ip.String()
 		} else if !hostName.MatchString(host) {
-			return nil, "", ui.Hint(ui.UsageError("--host %q is neither a name nor an IP address", host),
-				"give it without scheme and port; the port belongs to --listen")
+			return nil, "",
+				ui.Hint(ui.UsageError("--host %q is neither a host name nor an IP address", host),
+					"omit the scheme and the port; set the port with --listen")
 		}
 		hosts = append(hosts, host)
 	}
@@ -48,7 +49,7 @@ func (in *installation) serverCertificate() (hosts []string, ca string, err erro
 	if len(hosts) == 0 && len(certified) == 0 {
 		name, err := os.Hostname()
 		if err != nil {
-			return nil, "", ui.Hint(err, "give --host")
+			return nil, "", ui.Hint(err, "set --host")
 		}
 		hosts = []string{strings.ToLower(name)}
 	}
@@ -70,7 +71,7 @@ func (in *installation) serverCertificate() (hosts []string, ca string, err erro
 	given := in.get("cert") != arbiterCert
 	handMade := !issuer.MayReplace(pair)
 	if expiring && (given || handMade) {
-		in.next = append(in.next, "", fmt.Sprintf("%s is valid until %s. twok has not made it, "+
+		in.next = append(in.next, "", fmt.Sprintf("%s is valid until %s. twok did not issue it, "+
 			"so renew it yourself.", in.get("cert"), expiry.Format(time.DateOnly)))
 	}
 	switch {
@@ -101,8 +102,8 @@ func (in *installation) issue(issuer authority.KeyPair, hosts []string) (err err
 				"replace it, or remove it with its key and "+arbiterCert+" to get a new CA")
 		}
 		in.Files = append(in.Files, systemd.File{Path: arbiterCA, Data: issuer.Cert})
-		in.next = append(in.next, "", fmt.Sprintf("The CA is renewed. Give it to both members as "+
-			"below, because their copy is valid only until %s.", expiry.Format(time.DateOnly)))
+		in.next = append(in.next, "", fmt.Sprintf("The CA was renewed. Distribute it to both members "+
+			"as shown below, because their copy is valid only until %s.", expiry.Format(time.DateOnly)))
 	}
 	pair, err := issuer.Issue(hosts)
 	if err != nil {

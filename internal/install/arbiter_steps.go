@@ -18,7 +18,7 @@ func (in *installation) sayMemberSteps(host, port, ca string) error {
 	record := "https://" + net.JoinHostPort(host, port) + "/my-pair"
 	hasToken := in.get("tokens-file") == arbiterToken
 	in.next = append(in.next, "",
-		"Run this as root at both members, which must reach port "+port+" here:", "")
+		"Run this as root on both members, which must reach port "+port+" here:", "")
 	if ca == "" || !hasToken || in.get("client-ca") != "" {
 		in.next = append(in.next, copySteps(host, record, ca, hasToken)...)
 		return nil
@@ -39,9 +39,10 @@ func (in *installation) sayMemberSteps(host, port, ca string) error {
 	}
 	in.joinToken = joinToken{url: record, caHash: publicKeyHash(cert), secret: secret}.encode()
 	in.next = append(in.next, "  twok service install agent --join", "",
-		"On the nodes of a kubeadm cluster, run `twok kubeadm install --join` instead. For each further",
-		"pair, add --arbiter "+record+" with another name in place of my-pair.",
-		"The command asks for this join token. Whoever has it can write the records, so keep it secret:")
+		"On the nodes of a kubeadm cluster, run `twok kubeadm install --join` instead. "+
+			"For each additional",
+		"pair, add --arbiter "+record+" with a different name instead of my-pair.",
+		"The command asks for this join token. Anyone with it can write the records, so keep it secret:")
 	return nil
 }
 
@@ -77,7 +78,7 @@ func copySteps(host, record, ca string, hasToken bool) []string {
 		steps = append(steps, "  scp "+from+arbiterToken+" "+agent.copyPath("TWOK_ARBITER_TOKEN_FILE"))
 	}
 	return append(steps, "  twok service install agent --arbiter "+record,
-		"", "Give each pair a name of its own in place of my-pair. On the nodes of a kubeadm cluster,",
-		"write `twok kubeadm install` in place of `twok service install agent`.",
+		"", "Give each pair a unique name instead of my-pair. On the nodes of a kubeadm cluster,",
+		"use `twok kubeadm install` instead of `twok service install agent`.",
 		"Add the flags for your own CA and credentials: see `twok help service install agent`.")
 }

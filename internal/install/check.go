@@ -55,14 +55,14 @@ func (in *installation) checkError(ctx context.Context, trial *systemd.Trial,
 		return nil
 	case systemd.CouldNotRun(err):
 		return ui.Hint(fmt.Errorf("the user %s cannot run %s: %w", in.User.Name, in.Program, err),
-			"install the package, or run `make install`, and use that twok")
+			"install the package, or run `make install`, and use that binary")
 	case failure == nil:
 		return fmt.Errorf("the check failed: %w: %s", err, trial.OriginalPaths(stderr))
 	}
 	failure.Message = "nothing was installed: " + trial.OriginalPaths(failure.Message)
 	failure.Hint = trial.OriginalPaths(failure.Hint)
 	if failure.Permission {
-		failure.Hint = "let the user " + in.User.Name + " read it, or give --run-as"
+		failure.Hint = "allow the user " + in.User.Name + " to read it, or set --run-as"
 	}
 	if failure.Code != ui.ExitUsage { // the installer has no other exit codes
 		failure.Code = ui.ExitError

@@ -123,7 +123,7 @@ func (p *Prepared) Check(ctx context.Context) error {
 		fmt.Fprintln(in.options.Log, "creating the user", in.User.Name)
 		created, err := systemd.Create(ctx, in.User.Name)
 		if err != nil {
-			return ui.Hint(err, "create that user, or give --run-as")
+			return ui.Hint(err, "create that user, or set --run-as")
 		}
 		in.User = created
 	}
@@ -145,7 +145,7 @@ func (p *Prepared) Apply(ctx context.Context) (_ Result, err error) {
 	}
 	changed, err := in.Apply(ctx, in.options.Log)
 	if err != nil {
-		return Result{}, ui.Hint(err, "correct the cause, and run the same command again")
+		return Result{}, ui.Hint(err, "fix the cause, and run the same command again")
 	}
 	state, err := in.wait(ctx)
 	if err != nil {
@@ -236,7 +236,7 @@ func (in *installation) chooseUser() (err error) {
 	}
 	in.User, err = systemd.Lookup(name)
 	if err == nil && in.User.Missing && name != own {
-		err = ui.Hint(ui.UsageError("this machine has no user %q", name), "create it, or give --run-as")
+		err = ui.Hint(ui.UsageError("this machine has no user %q", name), "create it, or set --run-as")
 	}
 	return err
 }

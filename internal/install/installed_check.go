@@ -80,13 +80,13 @@ func checkCommand(ctx context.Context, settings *systemd.Settings, args []string
 	if os.Geteuid() == 0 {
 		user, err := serviceUser(settings)
 		if err != nil {
-			return nil, ui.Hint(err, "run `twok service install agent`, which checks too")
+			return nil, ui.Hint(err, "run `twok service install agent`, which also runs the checks")
 		}
 		cmd = user.Command(ctx, program, args...)
 	}
 	unitEnv, dir, err := supervisedEnvironment(ctx, settings)
 	if err != nil {
-		return nil, fmt.Errorf("the variables of %s: %w", superviseUnit, err)
+		return nil, fmt.Errorf("the environment variables of %s: %w", superviseUnit, err)
 	}
 	cmd.Dir = cmp.Or(dir, cmd.Dir)
 	// Of the caller's environment only twok's own variables count, as the service has no others.
@@ -130,7 +130,7 @@ func supervisedCommand(ctx context.Context, settings *systemd.Settings) ([]strin
 	if i := slices.Index(argv, "--"); err == nil && i >= 0 {
 		return argv[i:], nil
 	}
-	err = ui.UsageError("%s does not run, so etcd's command is not known", superviseUnit)
+	err = ui.UsageError("%s is not running, so etcd's command is not known", superviseUnit)
 	return nil, ui.Hint(err,
 		"add -- and the command, which `systemctl cat "+superviseUnit+"` shows")
 }

@@ -81,13 +81,13 @@ func parseJoinToken(text string) (joinToken, error) {
 	case text == "":
 		err = ui.UsageError("no join token was given")
 	case !hasPrefix:
-		err = ui.UsageError("that is no join token: one begins with %s", joinTokenPrefix)
+		err = ui.UsageError("that is not a join token: join tokens begin with %s", joinTokenPrefix)
 	case t.encode() != text || t.secret == "":
-		err = ui.UsageError("the join token is damaged, or a part of it is missing")
+		err = ui.UsageError("the join token is damaged or incomplete")
 	default:
 		return t, nil
 	}
-	return t, ui.Hint(err, "`twok service install arbiter` prints it again at the arbiter's machine")
+	return t, ui.Hint(err, "`twok service install arbiter` prints it again on the arbiter's machine")
 }
 
 func publicKeyHash(c *x509.Certificate) string {
@@ -95,7 +95,7 @@ func publicKeyHash(c *x509.Certificate) string {
 	return hex.EncodeToString(sum[:])
 }
 
-var errOtherCA = errors.New("its certificate is not from the CA that the join token names")
+var errOtherCA = errors.New("its certificate was not issued by the join token's CA")
 
 // fetchCA returns the CA in the chain of the server of a record. It sends no secret.
 func (t joinToken) fetchCA(ctx context.Context, record *url.URL) ([]byte, error) {

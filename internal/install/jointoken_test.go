@@ -24,7 +24,7 @@ func TestJoinTokenAsPeoplePasteIt(t *testing.T) {
 			t.Errorf("%q: %+v, %v", pasted, got, err)
 		}
 	}
-	wrong := map[string]string{"": "no join token was given", "hunter2": "begins with",
+	wrong := map[string]string{"": "no join token was given", "hunter2": "begin with",
 		text[:30] + "A" + text[31:]: "damaged", text + "0": "damaged"}
 	for n := len(joinTokenPrefix); n < len(text); n++ {
 		wrong[text[:n]] = "damaged"

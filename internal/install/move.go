@@ -45,7 +45,7 @@ func (t Target) OpenOldArbiter() (arbiter.Register, error) {
 	r, err := stores.OpenWith(old, installed)
 	if err != nil {
 		err = ui.Hint(ui.UsageError("--old-arbiter, with the installed credentials: %v", err),
-			"correct the installed agent's settings, or leave out --old-arbiter")
+			"correct the installed agent's settings, or omit --old-arbiter")
 		return nil, errors.Join(err, replaceAWSVariables(given))
 	}
 	return arbiter.Current(r), replaceAWSVariables(given)
@@ -64,7 +64,7 @@ func replaceAWSVariables(vars map[string]string) (err error) {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("set the variables for S3: %w", err)
+		return fmt.Errorf("set the environment variables for S3: %w", err)
 	}
 	return nil
 }

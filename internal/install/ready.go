@@ -16,7 +16,7 @@ import (
 // wait returns the state of the service once it works.
 func (in *installation) wait(ctx context.Context) (string, error) {
 	if in.options.Wait == 0 {
-		return "started, and not waited for", nil
+		return "started, without waiting for readiness", nil
 	}
 	ready := in.service.ready
 	if ready == nil {
@@ -36,9 +36,9 @@ func readyz(ctx context.Context, in *installation) (string, bool) {
 	status, body, err := getLocal(ctx, listen, "/readyz")
 	switch {
 	case err != nil:
-		return "an answer at " + listen, false
+		return "a response from " + listen, false
 	case status != http.StatusOK:
-		return "/readyz, which says: " + ui.Printable(strings.TrimSpace(string(body))), false
+		return "/readyz, which reports: " + ui.Printable(strings.TrimSpace(string(body))), false
 	}
 	return "ready", true
 }

@@ -42,8 +42,8 @@ func (svc Service) Remove(ctx context.Context, o RemoveOptions) error {
 	defer cancel()
 	_, err = systemd.Wait(ctx, r.Restore, o.Log,
 		func(context.Context) (string, bool) { return "", true })
-	return ui.Hint(err, "see `journalctl -u "+r.Restore+"`; if the other member has taken over "+
-		"meanwhile, this one rejoins only with an agent: `twok service install agent`")
+	return ui.Hint(err, "see `journalctl -u "+r.Restore+"`; if the other member has taken over in "+
+		"the meantime, this one can only rejoin with an agent: `twok service install agent`")
 }
 
 func (svc Service) removal(ctx context.Context, o RemoveOptions) (systemd.Removal, error) {

@@ -57,8 +57,9 @@ func planProxyRemoval(_ context.Context, o RemoveOptions, s *systemd.Settings, _
 	if access.Base.Host != dialable(listen) {
 		return nil
 	}
-	return ui.Hint(fmt.Errorf("the kubelet needs this proxy: %s names it", KubeletKubeconfig),
-		"run `twok kubeadm remove`, or give the kubelet another server first; --yes removes it anyway")
+	return ui.Hint(fmt.Errorf("the kubelet needs this proxy: %s points to it", KubeletKubeconfig),
+		"run `twok kubeadm remove`, or point the kubelet to another server first; "+
+			"--yes removes it anyway")
 }
 
 // KubeadmWatcher is the service of twok kubeadm watch. Only `twok kubeadm install` installs it.
@@ -158,7 +159,7 @@ func MayManage(command string) error {
 		return ui.Hint(fmt.Errorf("%s needs root", command),
 			"run it with sudo; --print shows what it would do")
 	case !systemd.Booted():
-		return ui.Hint(errors.New("systemd does not run this machine"),
+		return ui.Hint(errors.New("this machine is not running systemd"),
 			"--print shows the settings for another service manager; for pods see docs/pods.md")
 	}
 	return nil

@@ -117,7 +117,7 @@ func (in *installation) provideFiles() error {
 			continue
 		}
 		if files++; files > maxFiles {
-			return ui.UsageError("%s names more than %d files", in.Settings.Path, maxFiles)
+			return ui.UsageError("%s refers to more than %d files", in.Settings.Path, maxFiles)
 		}
 		to := in.service.copyPath(name)
 		if !slices.Contains(in.given, name) && path != to {

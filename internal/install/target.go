@@ -208,9 +208,9 @@ func (t Target) completeFromEtcd(ctx context.Context, settings setting.Set,
 // unreadableSettings stops only a command that cannot work without the installed settings.
 func (t Target) unreadableSettings(err error, stderr io.Writer) error {
 	err = fmt.Errorf("the installed agent's settings: %w", err)
-	remedy := "correct that file, or give --arbiter"
+	remedy := "correct that file, or set --arbiter"
 	if errors.Is(err, fs.ErrPermission) {
-		remedy = "run it with sudo, or give --arbiter"
+		remedy = "run it with sudo, or set --arbiter"
 	}
 	switch {
 	case t.SettingsFile != "" && errors.Is(err, fs.ErrNotExist):

@@ -146,7 +146,7 @@ func sign(c *x509.Certificate, signer *tls.Certificate) (KeyPair, error) {
 	}
 	der, err := x509.CreateCertificate(rand.Reader, c, signer.Leaf, key.Public(), signer.PrivateKey)
 	if err != nil {
-		return KeyPair{}, fmt.Errorf("make a certificate: %w", err)
+		return KeyPair{}, fmt.Errorf("create a certificate: %w", err)
 	}
 	private, err := x509.MarshalPKCS8PrivateKey(key)
 	return KeyPair{

@@ -84,7 +84,7 @@ func accountOf(ids []string) (Account, error) {
 		numbers = append(numbers, uint32(n))
 	}
 	if len(numbers) < 2 {
-		return Account{}, fmt.Errorf("%q are not the IDs of a user and a group", ids)
+		return Account{}, fmt.Errorf("%q is not a user ID and a group ID", ids)
 	}
 	a := Account{Name: ids[0], Group: groupName(numbers[1]),
 		UID: numbers[0], GID: numbers[1], Groups: numbers[2:]}

@@ -70,7 +70,8 @@ func (p *Plan) Print(w io.Writer) error {
 	for _, unit := range p.Replaces {
 		fmt.Fprintln(&b, "systemctl disable --now", unit)
 	}
-	fmt.Fprintf(&b, "systemctl restart %s  # unless it already runs with all this\n", p.Name)
+	fmt.Fprintf(&b, "systemctl restart %s  # unless it is already running with this configuration\n",
+		p.Name)
 	_, err := io.WriteString(w, b.String())
 	return err
 }
@@ -171,7 +172,7 @@ func backUp(log io.Writer, f File) error {
 	case err != nil || bytes.HasPrefix(old, []byte(header)):
 		return err
 	}
-	fmt.Fprintf(log, "kept the former %s as %[1]s.bak\n", f.Path)
+	fmt.Fprintf(log, "kept the previous %s as %[1]s.bak\n", f.Path)
 	_, err = write(f.Path+".bak", old, 0o600, Root)
 	return err
 }

@@ -64,7 +64,7 @@ func parseSettings(path, text string, ours bool) (*Settings, error) {
 		case st.Name == "":
 			s.lines = append(s.lines, setting{value: st.Text})
 		case st.Incomplete:
-			return nil, fmt.Errorf("%s: the value in line %d lacks its closing quote", path, st.Line)
+			return nil, fmt.Errorf("%s: the value on line %d is missing its closing quote", path, st.Line)
 		case c != nil && ours:
 			s.lines = append(s.lines, setting{value: c[2]}, setting{st.Name, systemdtext.Unquote(c[1])})
 		default:

@@ -10,8 +10,8 @@ import (
 // A reader that begins again at each line would need days for one of these.
 func TestLargestSettings(t *testing.T) {
 	for name, c := range map[string]struct{ first, repeated, says string }{
-		"an open quote":       {"A=1\nB=\"x\n", "C=1\n", "line 2 lacks its closing quote"},
-		"an open apostrophe":  {"A='x\n", "C=1\n", "line 1 lacks its closing quote"},
+		"an open quote":       {"A=1\nB=\"x\n", "C=1\n", "line 2 is missing its closing quote"},
+		"an open apostrophe":  {"A='x\n", "C=1\n", "line 1 is missing its closing quote"},
 		"continued lines":     {"A=", "x\\\n", "line 1 lacks"},
 		"quotes side by side": {"A=", "''", ""},
 		"spaces":              {"A=x", " ", ""},

@@ -146,7 +146,7 @@ func Wait(ctx context.Context, unit string, log io.Writer, ready Ready) (string,
 		s, err := Show(ctx, unit)
 		switch {
 		case errors.Is(ctx.Err(), context.DeadlineExceeded):
-			return "", fmt.Errorf("%s was started, and still waits for %s", unit, last)
+			return "", fmt.Errorf("%s was started but is still waiting for %s", unit, last)
 		case err != nil:
 			return "", err
 		case s.Active == "failed" || s.Sub == "auto-restart" || pid != 0 && s.PID != pid:
@@ -156,7 +156,7 @@ func Wait(ctx context.Context, unit string, log io.Writer, ready Ready) (string,
 		case ok:
 			text = unit + " to be active"
 		case text == "":
-			text = "an answer of " + unit
+			text = "a response from " + unit
 		}
 		if text != last {
 			fmt.Fprintln(log, "waiting for", text)
