@@ -109,12 +109,13 @@ func accessFrom(cfg *rest.Config) (Access, error) {
 		return Access{}, fmt.Errorf("the kubeconfig's server: %w", err)
 	}
 	if base.User != nil {
-		return Access{}, fmt.Errorf("the kubeconfig's server %s holds a user; put it under users",
+		return Access{}, fmt.Errorf("the kubeconfig's server %s has credentials in its URL; "+
+			"move them to the users section",
 			base.Host)
 	}
 	if base.Scheme != "https" && cfg.Proxy != nil {
 		return Access{}, fmt.Errorf("the kubeconfig has a proxy-url for the server %s without TLS; "+
-			"there a proxy may resend a write", base.Host)
+			"such a proxy may resend a write", base.Host)
 	}
 	conf, err := cfg.TransportConfig()
 	if err != nil {

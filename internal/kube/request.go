@@ -55,11 +55,11 @@ func Get[T any](ctx context.Context, c *Client, path string) (*T, error) {
 
 func decode[T any](path string, body []byte) (*T, error) {
 	if len(body) >= responseLimit {
-		return nil, fmt.Errorf("the answer for %s: %w", path, errTooLarge)
+		return nil, fmt.Errorf("the response for %s: %w", path, errTooLarge)
 	}
 	object := new(T)
 	if err := json.Unmarshal(body, object); err != nil {
-		return nil, fmt.Errorf("the answer for %s: %w", path, err)
+		return nil, fmt.Errorf("the response for %s: %w", path, err)
 	}
 	return object, nil
 }

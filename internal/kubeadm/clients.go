@@ -13,15 +13,15 @@ import (
 	"twok/internal/kubeadm/facts"
 )
 
-const apiserverRestartEffect = "the others serve meanwhile, " +
-	"and pods that use it reconnect in seconds"
+const apiserverRestartEffect = "the others keep serving, " +
+	"and pods that use it reconnect within seconds"
 
 // restartEffect is what people notice of a restart.
 func restartEffect(c facts.Client) string {
 	if c.Unit != "" {
 		return "pods keep running, and may be unready for a moment"
 	}
-	return "if it leads, the next leader begins within 15 s"
+	return "if it is the leader, a new one takes over within 15 s"
 }
 
 // restartClient gives the client another server, and returns the process that it has ended.
@@ -63,7 +63,7 @@ func moveClient(ctx context.Context, c facts.Client, to facts.Server, timeout ti
 		p := ps.Find(c.Program)
 		if p.PID == 0 && c.Unit == "" && time.Now().After(endBackOffAt) {
 			endBackOffAt = time.Now().Add(timeout) // once
-			return errors.Join(errors.New("it does not run"),
+			return errors.Join(errors.New("it is not running"),
 				change.EndBackOff(ctx, c.Program, c.Kubeconfig))
 		}
 		return ps.ExpectRoute(p, old.PID, to)

@@ -109,8 +109,8 @@ func (in *installer) serviceStep(ctx context.Context, svc install.Service, what 
 				return err
 			}
 			// The installer's hint names --skip-check, which this command does not have.
-			return ui.Hint(errors.New(err.Error()), "mend what the check of the "+svc.Name+
-				" says above, and run the same command again")
+			return ui.Hint(errors.New(err.Error()), "fix what the check of the "+svc.Name+
+				" reports above, and run the same command again")
 		},
 		do: func(ctx context.Context) error {
 			if isNew {
@@ -142,7 +142,7 @@ func (in *installer) serviceStep(ctx context.Context, svc install.Service, what 
 
 func (in *installer) planProxy(ctx context.Context) error {
 	if in.Proxy.InPod {
-		in.say("The proxy's static pod stays as it is.")
+		in.say("The proxy's static pod is left unchanged.")
 		return nil
 	}
 	listen, err := install.Proxy().Setting("listen")
@@ -151,7 +151,7 @@ func (in *installer) planProxy(ctx context.Context) error {
 	}
 	usable := []string{"", facts.ProxyAddress, "0.0.0.0:7445", "[::]:7445", ":7445"}
 	if !slices.Contains(usable, listen) {
-		return ui.Hint(fmt.Errorf("%s has the proxy listen at %s, and kubeadm's nodes need it at %s",
+		return ui.Hint(fmt.Errorf("%s makes the proxy listen on %s, but kubeadm nodes need it on %s",
 			install.Proxy().SettingsFile, listen, facts.ProxyAddress),
 			"run `twok service remove proxy --purge` first")
 	}
@@ -192,7 +192,7 @@ func (in *installer) planClients(context.Context) error {
 func (in *installer) clientStep(c facts.ClientStatus) step {
 	moved := false
 	return step{
-		what: fmt.Sprintf("let %s name the proxy, and restart %s; %s",
+		what: fmt.Sprintf("point %s to the proxy, and restart %s; %s",
 			c.Kubeconfig, c.Program, restartEffect(c.Client)),
 		do: func(ctx context.Context) error {
 			err := change.Await(ctx, in.Wait, in.Log, c.Kubeconfig+" to work through the proxy",
@@ -229,29 +229,29 @@ func (in *installer) planGuard(ctx context.Context) error {
 	case !in.Node.IsControlPlane():
 		return nil
 	case in.Node.Etcd == nil:
-		in.say("No member of etcd runs here, so this node gets no agent, and uses no arbiter.")
-		in.say("Beside each of two members, run `twok service install agent --join`; " +
-			"beside more, `twok service install leader`.")
+		in.say("No etcd member runs here, so this node gets no agent and uses no arbiter.")
+		in.say("With two members, run `twok service install agent --join` on each; with more, " +
+			"run `twok service install leader`.")
 		return in.EtcdErr
 	case in.HasOtherAgent():
-		in.say("This member of etcd has an agent already, which stays as it is.")
+		in.say("This etcd member already has an agent, which is left unchanged.")
 		return nil
 	case in.Facts.Agent.InPod:
-		in.say("etcd.yaml has twok's patches, which stay as they are.")
+		in.say("etcd.yaml has twok's patches, which are left unchanged.")
 		return nil
 	case in.EtcdErr != nil && in.Facts.Agent.HasUnit && in.JoinToken != nil:
-		return ui.Hint(in.EtcdErr, "give a member that is out its new arbiter with "+
-			"`twok service install agent --join`")
+		return ui.Hint(in.EtcdErr, "to move a member that is out of the cluster to a new arbiter, "+
+			"run `twok service install agent --join`")
 	case in.EtcdErr != nil && in.Facts.Agent.HasUnit:
 		// The member may be out, and needs its agent to rejoin.
-		in.add(step{what: "start " + install.Agent().UnitName() + " unless it runs",
+		in.add(step{what: "start " + install.Agent().UnitName() + " unless it is running",
 			do: func(ctx context.Context) error {
 				return systemd.Start(ctx, in.Log, install.Agent().UnitName())
 			}})
 		in.say("The agent's settings were not changed: %v.", in.EtcdErr)
 		return nil
 	case in.EtcdErr != nil:
-		return ui.Hint(in.EtcdErr, "mend etcd first; if its member has to rejoin, run `twok service "+
+		return ui.Hint(in.EtcdErr, "fix etcd first; if its member has to rejoin, run `twok service "+
 			"install agent --arbiter URL --data-dir "+in.Node.Etcd.DataDir+" --skip-check`")
 	}
 	switch facts.DecideGuard(in.Voters, in.PresentGuard()) {
@@ -270,7 +270,8 @@ func (in *installer) planAgent(ctx context.Context) error {
 	if in.PreferPods != "" {
 		defaults["return-after"] = "10s" // the leadership is to follow each switchover
 	}
-	s, err := in.serviceStep(ctx, install.Agent(), "beside this member of a pair; etcd keeps running",
+	s, err := in.serviceStep(ctx, install.Agent(),
+		"alongside this member of a pair; etcd keeps running",
 		install.Options{Settings: in.InstallOptions.Agent, Required: []string{"arbiter"},
 			JoinToken: in.JoinToken,
 			Values:    map[string]string{"data-dir": in.Node.Etcd.DataDir},
@@ -279,7 +280,7 @@ func (in *installer) planAgent(ctx context.Context) error {
 			SkipCheck: in.Voters < 2})
 	if errors.As(err, new(install.MissingSetting)) {
 		return ui.Hint(ui.UsageError("etcd has two members, so this node needs --arbiter or --join"),
-			"`twok service install arbiter` starts a store at a third place, and prints its join token")
+			"`twok service install arbiter` starts a store at a third site, and prints its join token")
 	}
 	in.add(s)
 	in.planRetirement(install.Leader(), in.Facts.Leader)
@@ -288,13 +289,14 @@ func (in *installer) planAgent(ctx context.Context) error {
 
 func (in *installer) planLeader(ctx context.Context) error {
 	if in.Facts.Leader.InPod {
-		in.say("The static pod of twok leader stays as it is.")
+		in.say("The static pod of twok leader is left unchanged.")
 	} else {
 		values := map[string]string{"data-dir": in.Node.Etcd.DataDir}
 		if strings.EqualFold(in.Witness, in.Node.Name) {
 			values["weight"] = "-1"
 		}
-		s, err := in.serviceStep(ctx, install.Leader(), fmt.Sprintf("beside %d voters", in.Voters),
+		s, err := in.serviceStep(ctx, install.Leader(),
+			fmt.Sprintf("for a cluster of %d voters", in.Voters),
 			install.Options{Settings: in.InstallOptions.Leader, Values: values})
 		if err != nil {
 			return err
@@ -313,7 +315,7 @@ func (in *installer) planRetirement(svc install.Service, f facts.Service) {
 	}
 	o := install.RemoveOptions{Log: in.Log}
 	in.add(step{
-		what:  fmt.Sprintf("remove %s, which is not for %d voters", svc.UnitName(), in.Voters),
+		what:  fmt.Sprintf("remove %s, which is not used with %d voters", svc.UnitName(), in.Voters),
 		check: func(ctx context.Context) error { return svc.PrintRemove(ctx, o, io.Discard) },
 		do:    func(ctx context.Context) error { return svc.Remove(ctx, o) },
 		final: true,
@@ -330,14 +332,14 @@ func (in *installer) planPublisher(ctx context.Context) error {
 		in.planNoPublisher()
 		return nil
 	case in.Publisher.InPod:
-		in.say("The DaemonSet twok-endpoints stays as it is.")
+		in.say("The DaemonSet twok-endpoints is left unchanged.")
 		return nil
 	case in.Publisher.HasUnit && !in.State.Owns(install.Endpoints()):
-		in.say("%s was installed by hand, and stays as it is.", install.Endpoints().UnitName())
+		in.say("%s was installed manually and is left unchanged.", install.Endpoints().UnitName())
 		return nil
 	case len(in.Cluster.ControlPlane()) < 2 && in.State.Endpoints == facts.EndpointsOff:
-		return ui.Hint(ui.UsageError("--endpoints needs two control-plane nodes, and there is one"),
-			"leave it out until the second one has joined")
+		return ui.Hint(ui.UsageError("--endpoints needs two control-plane nodes, but there is only one"),
+			"omit it until the second one has joined")
 	}
 	cfg, err := in.publisherConfig()
 	if err != nil {
@@ -376,12 +378,13 @@ func (in *installer) planPublisher(ctx context.Context) error {
 func (in *installer) planNoPublisher() {
 	if in.State.Endpoints == facts.EndpointsOff {
 		if in.Publisher.IsPresent() {
-			in.say("The publisher was set up by hand, and stays: docs/endpoints.md says how to remove it.")
+			in.say("The publisher was set up manually and is kept: " +
+				"docs/endpoints.md explains how to remove it.")
 		}
 		return
 	}
 	// The other watchers must not set the flag again, and the last node must know that it is the last.
-	in.add(step{what: "report that this node does without a publisher", final: true,
+	in.add(step{what: "report that this node runs without a publisher", final: true,
 		do: func(ctx context.Context) error {
 			own := facts.SummaryOf(in.Cluster.Own)
 			if !own.HasProxy {
@@ -398,8 +401,8 @@ func (in *installer) planNoPublisher() {
 	others := slices.DeleteFunc(in.Cluster.Publishing(),
 		func(name string) bool { return name == in.Node.Name })
 	if len(others) > 0 {
-		in.say("Run the same command on %s. Until then, one without --no-endpoints turns the "+
-			"publisher on again here.", facts.ListNames(others))
+		in.say("Run the same command on %s. Until then, "+
+			"running it without --no-endpoints re-enables the publisher here.", facts.ListNames(others))
 	}
 }
 
@@ -421,11 +424,11 @@ func (in *installer) publisherConfig() (cfg endpoints.Config, err error) {
 
 func (in *installer) checkPublisher(ctx context.Context, cfg endpoints.Config) error {
 	if _, err := change.EditedManifest(in.Node, true); err != nil {
-		return ui.Hint(err, "leave out --endpoints, or follow docs/endpoints.md by hand")
+		return ui.Hint(err, "omit --endpoints, or follow docs/endpoints.md manually")
 	}
 	lacking := in.Cluster.Names(func(n facts.ClusterNode) bool { return n.Zone == "" })
 	if len(lacking) > 0 && in.State.Endpoints == facts.EndpointsOff {
-		return ui.Hint(errors.New("--endpoints needs each node's zone, and none is known of "+
+		return ui.Hint(errors.New("--endpoints needs each node's zone, but none is set for "+
 			facts.ListNames(lacking)), "kubectl label node "+lacking[0]+" "+kube.ZoneLabel+"=ZONE")
 	}
 	if in.Publisher.HasUnit {
@@ -443,7 +446,7 @@ func (in *installer) planDNS(context.Context) error {
 	if !change.DNSIsCrowded(in.Cluster) || cmp.Or(in.Loss.Mode, daemon.Enforce) != daemon.Enforce {
 		return nil
 	}
-	in.add(step{what: "move a replica of CoreDNS to another node; the others answer meanwhile",
+	in.add(step{what: "move a replica of CoreDNS to another node; the others keep serving",
 		final: true,
 		do: func(ctx context.Context) error {
 			c, err := facts.ReadCluster(ctx, in.api, in.Node)
@@ -453,7 +456,7 @@ func (in *installer) planDNS(context.Context) error {
 			}
 			switch {
 			case err != nil:
-				fmt.Fprintf(in.Log, "the watcher tries that again: %v\n", err)
+				fmt.Fprintf(in.Log, "the watcher will retry: %v\n", err)
 			case pod != nil:
 				fmt.Fprintln(in.Log, change.SpreadText(pod))
 			}
@@ -477,7 +480,7 @@ func (in *installer) takeLossSettings(context.Context) error {
 	}
 	if err := in.Loss.CheckCommands(); err != nil {
 		return ui.Hint(ui.UsageError("%v", err),
-			"give a program that takes a node's name, or an empty text: "+check.FencingPage)
+			"specify an executable that accepts a node name, or an empty string: "+check.FencingPage)
 	}
 	return nil
 }
@@ -488,12 +491,13 @@ func (in *installer) explainPreference(context.Context) error {
 	case in.PreferPods == "":
 		in.say("The agent keeps its --return-after, which `twok service install agent` can change.")
 	case in.Node.Etcd == nil:
-		in.say("--prefer-pods has no effect without a member of etcd here. Give an agent --weight.")
+		in.say("--prefer-pods has no effect without an etcd member here. " +
+			"Set --weight on an agent instead.")
 	case in.Voters > 2:
 		in.say("--prefer-pods has no effect with %d voters, whose majority wins a partition.", in.Voters)
 	default:
-		in.say("--prefer-pods gives the agent a --return-after of 10s unless it has one. That stays " +
-			"until you change it with `twok service install agent`.")
+		in.say("--prefer-pods sets the agent's --return-after to 10s unless it is already set. " +
+			"The value stays until you change it with `twok service install agent`.")
 	}
 	return nil
 }
@@ -517,9 +521,11 @@ func (in *installer) planWatcher(ctx context.Context) error {
 }
 
 func (in *installer) sayWhatIsNew() {
-	in.say("New: when a control-plane node is lost, the watchers take its pods out of their Services.")
-	in.say("After --evict-after they replace those that may run twice; --fence-command moves more.")
-	in.say("They also keep CoreDNS on more than one node, and pods off a dead apiserver: %s.",
+	in.say("New: when a control-plane node is lost, the watchers remove its pods from their Services.")
+	in.say("After --evict-after they replace pods that can safely run twice; " +
+		"--fence-command moves more.")
+	in.say("They also keep CoreDNS on more than one node, "+
+		"and steer pods away from a failed apiserver: %s.",
 		check.LossPage)
 }
 
@@ -528,12 +534,13 @@ func (in *installer) sayWhatIsLeft() {
 		func(name string) bool { return name == in.Node.Name })
 	switch {
 	case len(others) > 0:
-		in.say("Run the same command on %s, unless you just have.", facts.ListNames(others))
+		in.say("Run the same command on %s, unless you already have.", facts.ListNames(others))
 	case !in.Node.IsControlPlane():
 		in.say("Run the same command on each other node.")
 	}
 	if in.Node.IsControlPlane() {
-		in.say("For a kubectl that fails over, give it --kubeconfig %s.", facts.ProxyKubeconfig)
+		in.say("For a kubectl that fails over, pass --kubeconfig %s.", facts.ProxyKubeconfig)
 	}
-	in.say("`twok kubeadm check --wait 5m` on a control-plane node shows when all is protected.")
+	in.say("`twok kubeadm check --wait 5m` on a control-plane node shows when the cluster is " +
+		"protected.")
 }

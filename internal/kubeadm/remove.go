@@ -60,7 +60,7 @@ func Remove(ctx context.Context, o RemoveOptions) (Outcome, error) {
 	// After kubeadm reset there is no APIErr, because nothing is left to do in the cluster.
 	r.planSteps(change.DecideRemoval(r.State.Endpoints, r.Node.HasFlag(), r.APIErr == nil))
 	if r.APIErr != nil && r.State.Exists {
-		const unfinished = "objects are not restored: run this again when the API answers"
+		const unfinished = "objects were not restored: run this again when the API is available"
 		if len(r.steps) == 0 {
 			return r.outcome(), ui.Hint(errors.New(r.APIErr.Error()), "the cluster's "+unfinished)
 		}
@@ -105,9 +105,9 @@ func newRemover(ctx context.Context, o RemoveOptions) (*remover, error) {
 		return nil, err
 	}
 	if f.APIErr != nil && !o.Force && len(f.State.Services) > 0 {
-		return nil, ui.Hint(errors.New(f.APIErr.Error()), "without the API, kube-proxy cannot be "+
-			"taken off the proxy; --yes removes twok from this node anyway, and a member that is out "+
-			"then cannot rejoin")
+		return nil, ui.Hint(errors.New(f.APIErr.Error()), "without the API, kube-proxy cannot be moved "+
+			"off the proxy; --yes removes twok from this node anyway, "+
+			"and a member that is out of the cluster then cannot rejoin")
 	}
 	return &remover{RemoveOptions: o, Facts: f, api: a, hasAPI: f.APIErr == nil,
 		plan: plan{nodeName: f.Node.Name, role: f.Node.Role()}}, nil
@@ -117,7 +117,8 @@ func newRemover(ctx context.Context, o RemoveOptions) (*remover, error) {
 func (r *remover) planService(svc install.Service) {
 	if !r.State.Owns(svc) {
 		if svc.IsInstalled() {
-			r.say("%s stays, because it was there before: `twok service remove %s`.",
+			r.say("%s is kept because it was installed separately. To remove it, "+
+				"run `twok service remove %s`.",
 				svc.UnitName(), svc.Name)
 		}
 		return
@@ -144,7 +145,7 @@ func (r *remover) planService(svc install.Service) {
 // planGuard comes first, so that the pair is still as the check has seen it.
 func (r *remover) planGuard() {
 	if r.State.Owns(install.Agent()) && r.Agent.HasUnit && r.Voters < 2 && !r.Force {
-		r.add(step{what: "find two voters", check: func(context.Context) error {
+		r.add(step{what: "check that etcd has two voters", check: func(context.Context) error {
 			return ui.Hint(errors.New("etcd does not have two voters now, so the pair needs its agents"),
 				"wait until `twok status` shows both members; --yes is for a member that stays alone")
 		}})
@@ -157,10 +158,10 @@ func (r *remover) planGuard() {
 func (r *remover) planWatcher() {
 	r.planService(install.KubeadmWatcher())
 	if r.State.Applications && r.State.Owns(install.KubeadmWatcher()) {
-		r.add(step{what: "delete the watcher's table of nftables, if it has left one",
+		r.add(step{what: "delete the watcher's nftables table, if one remains",
 			do: func(context.Context) error {
 				if err := steer.RemoveRules(); err != nil {
-					fmt.Fprintln(r.Log, "it has no effect any more:", err)
+					fmt.Fprintln(r.Log, "the table could not be deleted, but has no effect:", err)
 				}
 				return nil
 			}})
@@ -174,7 +175,8 @@ func (r *remover) planNotes() {
 	if !r.hasAPI || !hasNotes && !r.State.Applications {
 		return
 	}
-	r.add(step{what: "delete twok's annotations of this Node, and what no watcher would remove",
+	r.add(step{what: "delete twok's annotations from this Node, " +
+		"and anything that no other watcher would clean up",
 		do: func(ctx context.Context) error {
 			return r.withAPI(ctx, "the Nodes",
 				func(ctx context.Context, a facts.API, c facts.Cluster) error {
@@ -201,7 +203,7 @@ func (r *remover) planRelease() {
 		return
 	}
 	r.add(step{
-		what: "take that flag out of kubeadm-config, and after the last publisher delete the slices",
+		what: "remove that flag from kubeadm-config, and delete the slices if this is the last publisher",
 		do: func(ctx context.Context) error {
 			if err := r.withAPI(ctx, "the Service default/kubernetes", r.releaseService); err != nil {
 				return err
@@ -279,7 +281,8 @@ func (r *remover) checkOtherAPIServer(ctx context.Context) error {
 		}
 	}
 	return ui.Hint(errors.New("this apiserver has to restart, and no other one is ready"),
-		"wait for another one; with `twok kubeadm remove --yes` the API is away for about half a minute")
+		"wait for another one; "+
+			"with `twok kubeadm remove --yes` the API is unavailable for about half a minute")
 }
 
 // withAPI repeats a call with a fresh view of the cluster until it succeeds. An apiserver may be
@@ -331,7 +334,7 @@ func (r *remover) planKubeProxy() {
 		return
 	}
 	r.add(step{
-		what: "give kube-proxy its former server, and restart it; Services keep working",
+		what: "point kube-proxy to its previous server, and restart it; Services keep working",
 		do: func(ctx context.Context) error {
 			var to facts.Server
 			err := r.withAPI(ctx, "a control-plane node to restore the ConfigMap kube-proxy",
@@ -344,7 +347,7 @@ func (r *remover) planKubeProxy() {
 						return nil
 					}
 					_, err := change.StepKubeProxy(ctx, a, c) // which does nothing on a worker
-					return errors.Join(errors.New("it is still as twok has changed it"), err)
+					return errors.Join(errors.New("it still contains twok's change"), err)
 				})
 			if err != nil {
 				return err
@@ -367,12 +370,12 @@ func (r *remover) planClients() {
 			former = c.Server
 		}
 		r.add(step{
-			what: fmt.Sprintf("let %s name %s again, and restart %s; %s",
+			what: fmt.Sprintf("point %s to %s again, and restart %s; %s",
 				c.Kubeconfig, former.URL, c.Program, restartEffect(c.Client)),
 			check: func(ctx context.Context) error {
 				if err := facts.Through(c.Kubeconfig, former).Ready(ctx); err != nil && !r.Force {
-					return ui.Hint(fmt.Errorf("%s would have no API at %s: %w", c.Program, former.URL, err),
-						"bring that server back, or give --yes")
+					return ui.Hint(fmt.Errorf("%s could not reach the API at %s: %w", c.Program, former.URL, err),
+						"bring that server back, or pass --yes")
 				}
 				return nil
 			},
@@ -389,7 +392,8 @@ func (r *remover) planClients() {
 
 func (r *remover) planProxy() {
 	if r.keepProxy != "" && r.State.Owns(install.Proxy()) {
-		r.say("%s stays, because a person has let %s name it.", install.Proxy().UnitName(), r.keepProxy)
+		r.say("%s is kept because %s was manually pointed to it.", install.Proxy().UnitName(),
+			r.keepProxy)
 		return
 	}
 	r.planService(install.Proxy())
@@ -418,7 +422,7 @@ func (r *remover) planState() {
 func (r *remover) sayWhatStays() {
 	for _, svc := range []install.Service{install.Proxy(), install.Agent(), install.Leader()} {
 		if r.Node.InPod[svc.Name] {
-			r.say("The %s stays in its static pod: docs/static-pod.md says how to remove it.", svc.Name)
+			r.say("The %s stays in its static pod: docs/static-pod.md explains how to remove it.", svc.Name)
 		}
 	}
 	if r.Node.Name == "" {
@@ -429,16 +433,16 @@ func (r *remover) sayWhatStays() {
 			facts.ReconcilerFlag, r.Node.APIServer.Path)
 	}
 	if r.Publisher.InPod {
-		r.say("The DaemonSet twok-endpoints stays: docs/endpoints.md says how to remove it.")
+		r.say("The DaemonSet twok-endpoints stays: docs/endpoints.md explains how to remove it.")
 	}
 	if r.State.Owns(install.Agent()) && r.Node.Etcd != nil {
-		r.say("These stay, and do no harm: twok's keys in etcd and in the arbiter, and its files and "+
-			"old WALs in %s. docs/install.md#removal says how to delete them.",
+		r.say("The following remain and are harmless: twok's keys in etcd and in the arbiter, "+
+			"and its files and old WALs in %s. docs/install.md#removal explains how to delete them.",
 			r.Node.Etcd.DataDir)
-		r.say("To install again, give the join token or the arbiter's files once more, " +
+		r.say("To reinstall, provide the join token or the arbiter's files again, " +
 			"and the same --arbiter.")
 		if url, err := install.Agent().Setting("arbiter"); err == nil && url != "" {
-			r.say("That is %s.", ui.Printable(redact.URLs(url)))
+			r.say("The arbiter's URL is %s.", ui.Printable(redact.URLs(url)))
 		}
 	}
 	others := r.Cluster.Names(
@@ -448,7 +452,7 @@ func (r *remover) sayWhatStays() {
 	}
 	isMember := func(name string) bool { return slices.Contains(r.Cluster.ControlPlane(), name) }
 	if r.State.Owns(install.Agent()) && slices.ContainsFunc(others, isMember) {
-		r.say("Until then, a takeover at the other member would leave this one out.")
+		r.say("Until then, a takeover by the other member would leave this one out of the cluster.")
 	}
-	r.say("The package stays.")
+	r.say("The package remains installed.")
 }

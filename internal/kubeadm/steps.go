@@ -106,18 +106,18 @@ func (p *plan) run(ctx context.Context, log io.Writer) error {
 // takeBack stops at the first step that it cannot undo, because a client may still need the proxy.
 func takeBack(ctx context.Context, begun []step, cause error, log io.Writer) error {
 	ctx = context.WithoutCancel(ctx)
-	hint := "correct the cause, and run the same command again"
+	hint := "fix the cause, and run the same command again"
 	for _, s := range slices.Backward(begun) {
 		if s.undo == nil {
 			continue
 		}
 		action, _, _ := strings.Cut(s.what, ";") // without its effects
-		fmt.Fprintln(log, "taking back:", action)
+		fmt.Fprintln(log, "rolling back:", action)
 		if err := s.undo(ctx); err != nil {
-			return ui.Hint(errors.Join(errors.New(cause.Error()), fmt.Errorf("take it back: %w", err)),
-				"`twok kubeadm check` shows how the node is now; install or remove goes on from there")
+			return ui.Hint(errors.Join(errors.New(cause.Error()), fmt.Errorf("roll back: %w", err)),
+				"`twok kubeadm check` shows the node's current state; install or remove continues from there")
 		}
-		hint = "the failed step was taken back; correct the cause, and run the same command again"
+		hint = "the failed step was rolled back; fix the cause, and run the same command again"
 	}
 	if errors.Is(cause, context.Canceled) {
 		return cause

@@ -41,7 +41,7 @@ func (b boot) save(runDir string) error {
 		err = textfile.Replace(bootFile(runDir), text, func(*os.File) error { return nil })
 	}
 	if err != nil {
-		return fmt.Errorf("note what this boot has seen: %w", err)
+		return fmt.Errorf("save the state for this boot: %w", err)
 	}
 	return nil
 }

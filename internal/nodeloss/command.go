@@ -76,7 +76,7 @@ func (c *commands) fence(ctx context.Context, node *corev1.Node) error {
 	if voters > 1 {
 		return c.exec(ctx, c.FenceCommand, node.Name)
 	}
-	why := "a fence command may still switch " + node.Name + " off"
+	why := "a fence command may still power " + node.Name + " off"
 	release, err := c.store.Hold(ctx, why, 2*c.FenceTimeout)
 	if err != nil {
 		return fmt.Errorf("the command was not started: %w", err)
@@ -88,7 +88,7 @@ func (c *commands) fence(ctx context.Context, node *corev1.Node) error {
 	if err := c.exec(ctx, c.FenceCommand, node.Name); err != nil {
 		return err
 	}
-	c.errors.note("the end of the hold in etcd, which expires by itself,", release())
+	c.errors.note("releasing the hold in etcd, which expires automatically,", release())
 	return nil
 }
 
@@ -118,7 +118,7 @@ func (c *commands) exec(ctx context.Context, program, node string) error {
 	case err == nil:
 		return nil
 	case ctx.Err() == context.DeadlineExceeded:
-		return fmt.Errorf("%s has not ended within %v", program, c.FenceTimeout)
+		return fmt.Errorf("%s did not exit within %v", program, c.FenceTimeout)
 	}
 	return fmt.Errorf("%s: %s", program, ui.OneLine(err.Error()))
 }

@@ -18,7 +18,7 @@ func TestFenceCommand(t *testing.T) {
 		`test "$#,$1" = '1,` + node + `'`: "",
 		"exit 3":                          "exit status 3",
 		"kill $$":                         "signal: terminated",
-		"(sleep 2; touch $0.late) & wait": "has not ended within",
+		"(sleep 2; touch $0.late) & wait": "did not exit within",
 	} {
 		t.Run(script, func(t *testing.T) {
 			program := writeScript(t, script)
@@ -52,7 +52,7 @@ func writeScript(t *testing.T, script string) string {
 func TestCommandThatCannotStart(t *testing.T) {
 	program := writeScript(t, "")
 	for path, want := range map[string]string{
-		program: "", "fence": "no absolute path", program + " --off": "takes no arguments",
+		program: "", "fence": "not an absolute path", program + " --off": "takes no arguments",
 		filepath.Dir(program): "not executable",
 	} {
 		for _, s := range []Settings{{FenceCommand: path}, {PowerOnCommand: path}} {

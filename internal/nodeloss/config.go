@@ -60,7 +60,7 @@ func checkCommand(what, path string) error {
 	info, err := os.Stat(path)
 	switch {
 	case !filepath.IsAbs(path):
-		return fmt.Errorf("%s %q is no absolute path", what, path)
+		return fmt.Errorf("%s %q is not an absolute path", what, path)
 	case errors.Is(err, os.ErrNotExist) && strings.Contains(path, " "):
 		return fmt.Errorf("%s %q does not exist; the setting takes no arguments", what, path)
 	case errors.Is(err, os.ErrNotExist):

@@ -60,7 +60,7 @@ func Run(ctx context.Context, cfg Config, log *zap.Logger, metrics Metrics) {
 	c := newController(cfg, log, metrics)
 	var err error
 	c.boot, err = loadBoot(cfg.RunDir)
-	c.errors.note("the file of this boot", err)
+	c.errors.note("reading the state file for this boot", err)
 	defer c.workers.Wait()
 	bootID := c.boot.ID
 	c.workers.Go(func() { keepHeartbeat(ctx, cfg, bootID, c.errors) })
@@ -81,11 +81,11 @@ func newController(cfg Config, log *zap.Logger, metrics Metrics) *controller {
 		changed: make(chan struct{}, 1), changedAt: time.Now(),
 		leaders: leaderWatch{seen: map[string]suspicion.Tracked{}},
 		catalog: background[*placement.Catalog]{read: placement.ReadCatalog,
-			what: "the read of the workloads, without which no pod is changed,"},
+			what: "reading the workloads, without which no pod is changed,"},
 		census: background[census]{read: readCensus,
-			what: "the read of all pods, without which none is replaced,"},
+			what: "reading all pods, without which none is replaced,"},
 		released: background[[]*corev1.Pod]{read: readReleased, what: "the search for released pods"},
-		etcd: background[Etcd]{what: "the read of etcd's state, without which no pod is moved,",
+		etcd: background[Etcd]{what: "reading etcd's state, without which no pod is moved,",
 			read: func(ctx context.Context, _ *kube.Client) (Etcd, error) { return cfg.Etcd.State(ctx) }},
 	}
 	c.probes = newProbes(cfg.APIServerPort, c.wake)
@@ -159,7 +159,7 @@ func (c *controller) round(ctx context.Context) error {
 	reached := c.probes.reached(diedAlone(v))
 	if !slices.Equal(reached, c.boot.Reached) {
 		c.boot.Reached = reached
-		c.errors.note("the file of this boot", c.boot.save(c.cfg.RunDir))
+		c.errors.note("writing the state file for this boot", c.boot.save(c.cfg.RunDir))
 	}
 
 	c.plan, c.history = decide(v, c.history)

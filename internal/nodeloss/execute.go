@@ -115,7 +115,7 @@ func (e *executor) finish(a act, err error) {
 		count := e.failures[a.key()].count + 1
 		e.failures[a.key()] = failure{count, time.Now().Add(backOff(firstRewrite, lastRewrite, count))}
 		if count == 1 {
-			e.errors.warn("the act "+string(a.kind)+", which is repeated,", err)
+			e.errors.warn("the action "+string(a.kind)+", which will be retried,", err)
 		}
 	}
 }

@@ -94,7 +94,7 @@ func (r *round) followFence(s *subject) {
 	c := r.commands[s.Name]
 	switch {
 	case l.Fence == Fencing && (s.reach.LastProbeOK || !s.isLost()):
-		fail(Void, "the node answers again")
+		fail(Void, "the node is responding again")
 	case l.Fence == Off && s.reach.LastProbeOK && s.isLost():
 		l.Fence = Void
 		r.writeLoss(s, noteProgress, l, "")
@@ -105,14 +105,14 @@ func (r *round) followFence(s *subject) {
 		}
 	case l.Process != r.process:
 		if l.By == r.self || r.sinceStep(s) > r.FenceTimeout+resultMargin {
-			fail(Failed, "the watcher of "+l.By+" has not reported its result")
+			fail(Failed, "the watcher on "+l.By+" has not reported its result")
 		}
 	case c.run != this:
 		if !r.startCommand(s, startFence, this) {
 			fail(Failed, "the command was not started")
 		}
 	case !c.ended && r.isCalledOff(s):
-		fail(Failed, "a cordon, a pause or the node's label has ended the command")
+		fail(Failed, "a cordon, a pause or the node's label canceled the command")
 	case !c.ended:
 		r.commanded = append(r.commanded, s.Name)
 	case c.err == nil:

@@ -17,11 +17,11 @@ type Metrics struct {
 func NewMetrics(otherActs []string) Metrics {
 	m := Metrics{
 		prometheus.NewCounterVec(prometheus.CounterOpts{Name: "twok_kubeadm_acts_total",
-			Help: "what this watcher has done about lost nodes"}, []string{"act"}),
+			Help: "actions that this watcher has taken on lost nodes"}, []string{"act"}),
 		prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "twok_kubeadm_node_lost",
 			Help: "1 while this node is lost"}, []string{"lost_node"}),
 		prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "twok_kubeadm_false_proof",
-			Help: "1 if the fence command has called this node off, and it has not rebooted"},
+			Help: "1 if the fence command reported this node as powered off, but it has not rebooted"},
 			[]string{"lost_node"}),
 	}
 	for name, kind := range kinds {

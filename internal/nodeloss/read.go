@@ -74,7 +74,7 @@ func (c *controller) readAroundLosses(ctx context.Context, v *view) (err error) 
 	if c.plan.wantsSlices { // this large read may fail for ever, and the rest must go on without it
 		v.hasSlices = true
 		v.slices, err = kube.List[*discoveryv1.EndpointSlice](ctx, api, kube.AllSlicesPath)
-		c.errors.note("the read of the EndpointSlices", err)
+		c.errors.note("reading the EndpointSlices", err)
 	}
 	for _, n := range concerned {
 		pods, err := kube.List[*corev1.Pod](ctx, api, kube.ActivePodsPath+",spec.nodeName="+n.Name)
@@ -84,7 +84,7 @@ func (c *controller) readAroundLosses(ctx context.Context, v *view) (err error) 
 		v.pods = append(v.pods, pods...)
 	}
 	v.leaders, err = c.leaders.read(ctx, api, "")
-	c.errors.note("the list of the leaders' Leases", err) // they also expire by themselves
+	c.errors.note("listing the leader Leases", err) // they also expire by themselves
 	return nil
 }
 
@@ -162,7 +162,7 @@ func (w *leaderWatch) run(ctx context.Context, own kube.Client, log *errorLog) {
 	for wait := time.Second; daemon.Sleep(ctx, wait); {
 		began := time.Now()
 		_, err := w.read(ctx, &own, "&resourceVersion=0")
-		log.note("the read of the leaders' Leases", err)
+		log.note("reading the leader Leases", err)
 		wait = max(time.Second, 4*time.Since(began)) // a cluster may have thousands of Leases
 	}
 }

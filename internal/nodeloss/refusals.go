@@ -60,18 +60,18 @@ var refusals = []refusal{
 	{"shut-down", all(replaces | fences), proposal.hasShutDown, shutDown},
 	{"etcd-unknown", all(replaces | fences), proposal.lacksEtcd, "the state of etcd is not known"},
 	{"maintenance", all(replaces | fences), proposal.isMaintenance, maintenance},
-	{"spared", all(replaces | fences), proposal.isSpared, "it has left by plan"},
+	{"spared", all(replaces | fences), proposal.isSpared, "its outage is planned"},
 	{"schedulable", only(releasePod), proposal.takesPods, ""},
 	{"database", only(releasePod), proposal.wouldFailOver,
 		"this operator would fail over a database that may come back with the node"},
 	{"not-replaced", only(evictPod), proposal.lacksReplacement, ""},
 
-	{"by-hand", all(fences | powersOn), proposal.isFencedByHand, "a person has fenced it"},
-	{"no-gain", all(fences), proposal.helpsNoPod, "no pod could move because of a fence"},
+	{"by-hand", all(fences | powersOn), proposal.isFencedByHand, "it was fenced manually"},
+	{"no-gain", all(fences), proposal.helpsNoPod, "fencing it would not allow any pod to move"},
 	{"never-reached", all(fences | powersOn), proposal.mayBeBooting,
-		"it was not reached since this boot"},
-	{"stalled", all(fences), proposal.isStalled, "it is stalled, and still answers"},
-	{"voter", all(fences), proposal.hasVoter, "its member of etcd still votes"},
+		"it has not been reachable since this machine booted"},
+	{"stalled", all(fences), proposal.isStalled, "it is stalled, but still responds"},
+	{"voter", all(fences), proposal.hasVoter, "its etcd member is still a voter"},
 	{"false-proof", all(fences), proposal.hadFalseProof, "the fence command was wrong about it"},
 
 	{"no-proof", all(needsProof), proposal.lacksProof, ""},
@@ -102,7 +102,7 @@ const (
 // refusal returns nil for an act that may be carried out.
 func (p proposal) refusal() *refusal {
 	if kinds[p.a.kind].effect == 0 {
-		return &refusal{name: "unknown-act", text: "the act is not known"}
+		return &refusal{name: "unknown-act", text: "the action is unknown"}
 	}
 	for i, row := range refusals {
 		if row.covers(p.a.kind) && row.holds(p) {

@@ -63,7 +63,7 @@ func (r *reporter) reportPlan(nodes []*corev1.Node, p plan) {
 		// A cause that is about the node would otherwise be repeated for each of its pods.
 		isNews := a.by.text != "" && (a.pod() == nil || a.by == byObserver || a.by.isAboutPod())
 		if isNews && before[a.key()] != a.by {
-			r.log.Info("not done, because "+a.by.text, zap.String("node", a.node.Name),
+			r.log.Info("skipped because "+a.by.text, zap.String("node", a.node.Name),
 				zap.String("refused", strings.TrimPrefix(string(a.kind), "announce-")),
 				zap.String("object", kube.NameOf(a.object)), zap.String("refusal", a.by.name))
 		}
@@ -118,7 +118,7 @@ func (r *reporter) writeEvents(ctx context.Context, api *ways) {
 				}
 				api.change()
 			}
-			r.note("an Event", err)
+			r.note("creating an Event", err)
 		}
 	}
 }
@@ -160,5 +160,5 @@ func (l *errorLog) note(what string, err error) {
 }
 
 func (l *errorLog) warn(what string, err error) {
-	l.log.Warn(what+" has failed", zap.String("error", ui.OneLine(err.Error())))
+	l.log.Warn(what+" failed", zap.String("error", ui.OneLine(err.Error())))
 }

@@ -58,7 +58,7 @@ func Grant(ctx context.Context, admin *kube.Client, validFor time.Duration) (str
 		Subjects: []rbacv1.Subject{
 			{Kind: rbacv1.ServiceAccountKind, Namespace: metav1.NamespaceSystem, Name: Account}}})
 	if err := cmp.Or(accountErr, bindingErr, ensureRole(ctx, admin)); err != nil {
-		return "", fmt.Errorf("give the ServiceAccount kube-system/%s its role: %w", Account, err)
+		return "", fmt.Errorf("grant the ServiceAccount kube-system/%s its role: %w", Account, err)
 	}
 	var request authenticationv1.TokenRequest
 	request.Spec.ExpirationSeconds = new(int64(validFor.Seconds()))

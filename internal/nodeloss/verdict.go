@@ -94,7 +94,7 @@ func (r *round) judge(s *subject) {
 	if kube.IsControlPlane(s.Node) || r.fellSilentWith(s, (*subject).isLost) {
 		r.wantsSlices = true
 		r.writeLoss(s, declareLost, s.nextLoss(),
-			fmt.Sprintf("not reached for %v, and it has stopped writing", silence.Round(time.Second)))
+			fmt.Sprintf("unreachable for %v, and it has stopped writing", silence.Round(time.Second)))
 	}
 }
 

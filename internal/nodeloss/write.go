@@ -18,7 +18,7 @@ import (
 
 // write sends an act to the API, on condition that its object is still as it was read (N2).
 func write(ctx context.Context, api *kube.Client, a act) error {
-	const lost = "twok does not reach the node, and the node has stopped writing"
+	const lost = "twok cannot reach the node, and the node has stopped writing"
 	node := kube.NodePath(a.node.Name)
 	pod := a.pod()
 	w := writer{ctx, api, kube.VersionOf(a.object)}
@@ -74,7 +74,7 @@ func (w writer) edit(path string, edits ...kube.Edit) error {
 func patch[T []kube.Edit | kube.MergePatch](w writer, path string, body T) error {
 	stored, err := kube.Exchange[kube.Object](w.ctx, w.api, http.MethodPatch, path, body)
 	if err == nil && stored.Meta.ResourceVersion == w.read.ResourceVersion {
-		return errors.New("PATCH " + path + ": admission has undone the change")
+		return errors.New("PATCH " + path + ": an admission controller reverted the change")
 	}
 	return err
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // ErrInconclusive marks the error of a probe that has failed for a reason on this machine.
-var ErrInconclusive = errors.New("the probe says nothing of the other node")
+var ErrInconclusive = errors.New("the probe is inconclusive about the other node")
 
 // Probe asks one address. One goroutine uses it.
 type Probe interface {

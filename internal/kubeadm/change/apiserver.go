@@ -50,7 +50,7 @@ func manifestWithFlag(manifest []byte, on bool) ([]byte, error) {
 		return nil, fmt.Errorf("it has --%s=%s", facts.ReconcilerName, value)
 	}
 	if slices.Contains(pod.Command, facts.ReconcilerFlag) != on {
-		return nil, errors.New("its command does not have one word on each line, as kubeadm writes it")
+		return nil, errors.New("its command does not have one argument per line, as kubeadm writes it")
 	}
 	return edited, nil
 }
@@ -75,7 +75,7 @@ func WriteFlag(on bool) (facts.Node, error) {
 	case err != nil:
 		return n, err
 	case !n.IsControlPlane():
-		return n, errors.New("this node has no manifest of an apiserver")
+		return n, errors.New("this node has no kube-apiserver manifest")
 	case n.HasFlag() == on:
 		return n, nil
 	}
@@ -99,7 +99,7 @@ func SetFlag(ctx context.Context, on bool, timeout time.Duration, log io.Writer)
 		}
 		p := ps.Find(facts.APIServerName)
 		if p.PID == 0 || p.HasFlag() != on {
-			return errors.New("none runs with the new manifest")
+			return errors.New("no apiserver is running with the new manifest")
 		}
 		return facts.OwnAPIServer(n).Ready(ctx)
 	})
@@ -234,5 +234,5 @@ func retryConflicts(update func() error) (err error) {
 			return err
 		}
 	}
-	return errors.Join(errors.New("another program keeps changing the object"), err)
+	return errors.Join(errors.New("another client keeps changing the object"), err)
 }

@@ -40,7 +40,7 @@ spec:
 	for want, text := range map[string]string{
 		"it has --endpoint-reconciler-type=master-count": strings.Replace(manifest,
 			"--secure-port=6443", "--endpoint-reconciler-type=master-count", 1),
-		"one word on each line": "spec: {containers: [{command: [kube-apiserver]}]}",
+		"one argument per line": "spec: {containers: [{command: [kube-apiserver]}]}",
 	} {
 		if _, err := manifestWithFlag([]byte(text), true); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)

@@ -69,6 +69,6 @@ func SpreadDNS(ctx context.Context, a facts.API, c facts.Cluster) (*corev1.Pod, 
 
 // SpreadText says what SpreadDNS has done.
 func SpreadText(pod *corev1.Pod) string {
-	return fmt.Sprintf("deleted %s on %s, so that CoreDNS spreads", kube.NameOf(pod),
+	return fmt.Sprintf("deleted %s on %s to spread CoreDNS across nodes", kube.NameOf(pod),
 		pod.Spec.NodeName)
 }

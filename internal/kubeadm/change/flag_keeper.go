@@ -65,7 +65,8 @@ func (k *FlagKeeper) Step(ctx context.Context, a facts.API, f *facts.Facts) (soo
 			err = errors.Join(err, SaveState(f.State))
 		}
 	case removeFromManifest:
-		k.Log.Warn("the apiserver has not come up with " + facts.ReconcilerFlag + ", which is taken back")
+		k.Log.Warn("the apiserver did not come up with " + facts.ReconcilerFlag +
+			", so the change is being rolled back")
 		_, err = WriteFlag(false)
 	case saveOn:
 		f.State.Endpoints = facts.EndpointsOn

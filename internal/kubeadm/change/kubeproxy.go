@@ -53,14 +53,14 @@ func StepKubeProxy(ctx context.Context, a facts.API, c facts.Cluster) (did strin
 	config := c.KubeProxy
 	switch decideKubeProxy(c) {
 	case useProxy:
-		return "every node has the proxy: the ConfigMap kube-proxy names it now",
+		return "every node has the proxy: the ConfigMap kube-proxy now points to it",
 			writeKubeProxyConfig(ctx, a, *config, facts.ProxyServer, config.Server)
 	case useFormerServer:
-		did = fmt.Sprintf("the ConfigMap kube-proxy names %s again, for %s",
+		did = fmt.Sprintf("the ConfigMap kube-proxy points to %s again, for %s",
 			config.Former.URL, facts.ListNames(c.WithoutProxy()))
 		return did, writeKubeProxyConfig(ctx, a, *config, *config.Former, *config.Former)
 	case mendAnnotation:
-		did = "mended the annotation " + facts.FormerAnnotation + " of the ConfigMap kube-proxy"
+		did = "repaired the annotation " + facts.FormerAnnotation + " of the ConfigMap kube-proxy"
 		if config.Former != nil {
 			return did, writeKubeProxyConfig(ctx, a, *config, config.Server, *config.Former)
 		}

@@ -46,7 +46,7 @@ func Lock(ctx context.Context, log io.Writer) (unlock func(), err error) {
 			return unlock, err
 		}
 		if waited == 2*time.Second { // a round of the watcher is shorter
-			fmt.Fprintln(log, "waiting for the watcher, or another twok kubeadm on this node")
+			fmt.Fprintln(log, "waiting for the watcher or another twok kubeadm command on this node")
 		}
 		if !daemon.Sleep(ctx, interval) {
 			return nil, ctx.Err()

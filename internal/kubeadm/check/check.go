@@ -105,11 +105,12 @@ func reportForStop(f *facts.Facts, node string) (Report, error) {
 	names := f.Cluster.Names(func(facts.ClusterNode) bool { return true })
 	switch {
 	case !f.Node.IsControlPlane():
-		return Report{}, ui.Hint(ui.UsageError("--may-stop: a worker may not read the other nodes' pods"),
-			"run the same command on a control-plane node")
+		return Report{},
+			ui.Hint(ui.UsageError("--may-stop: a worker is not allowed to read the other nodes' pods"),
+				"run the same command on a control-plane node")
 	case f.APIErr == nil && !slices.Contains(names, node):
 		return Report{}, ui.Hint(ui.UsageError("--may-stop: the cluster has no node %q", node),
-			"it has "+facts.ListNames(names))
+			"its nodes are "+facts.ListNames(names))
 	}
 	result := evaluateMayStop(f, node)
 	result.Name = "may-stop"

@@ -89,11 +89,12 @@ func evaluateDatabases(f *facts.Facts) check.Result {
 		}
 	}
 	var says findings
-	says.add("one loss could leave these without their operator, which a failover may need", stuck)
+	says.add("a single failure could leave these databases without their operator, "+
+		"which a failover may need", stuck)
 	says.add("the operator runs on more than one node for", sound)
 	says.add("no operator was found for", unknown)
 	if len(stuck) > 0 {
-		return warned(says.String(), "give the operator a replica at each site: "+page)
+		return warned(says.String(), "run a replica of the operator at each site: "+page)
 	}
 	return passed("%s", cmp.Or(says.String(), "no operator manages a replicated database"))
 }
@@ -105,10 +106,11 @@ func evaluatePreferredSite(f *facts.Facts) check.Result {
 	case f.Survey == nil:
 		return withoutSurvey(f)
 	case f.Voters != 2 || f.MemberIsOut:
-		return passed("this node has no member of a whole pair")
+		return passed("this node does not run a member of a whole pair")
 	case f.PreferPods == "" && slices.ContainsFunc(databasesOf(f.Survey), isCloudNativePG):
-		return warned("the site of a database's primary may lose a partition", facts.InstallCommand+
-			" --prefer-pods cnpg.io/instanceRole=primary, on both control-plane nodes")
+		return warned("the site of a database's primary may be on the losing side of a partition",
+			facts.InstallCommand+
+				" --prefer-pods cnpg.io/instanceRole=primary, on both control-plane nodes")
 	case f.PreferPods == "":
 		return passed("--prefer-pods is not set")
 	}
@@ -128,13 +130,14 @@ func evaluatePreferredSite(f *facts.Facts) check.Result {
 			"compare it with kubectl get pods -A --show-labels")
 	case len(unplaced) > 0:
 		return warned("the site of these pods is not known: "+facts.ListNames(unplaced),
-			"give each node the label "+kube.ZoneLabel+" with the name of its site")
+			"set the label "+kube.ZoneLabel+" on each node to the name of its site")
 	case site != "" && f.Leads != (site == f.Node.Name):
-		return warned("the preferred pods are at the site of "+site+", and etcd's leader is not",
+		return warned("the preferred pods are at the site of "+site+", but etcd's leader is not",
 			"wait for the agents' --return-after; both nodes need the same --prefer-pods, "+
 				"and both agents the same --weight and release")
 	case len(elsewhere) > 0:
-		return warned("both sites have preferred pods, and these may lose a partition: "+
+		return warned("both sites have preferred pods, "+
+			"and these may be on the losing side of a partition: "+
 			facts.ListNames(elsewhere), "move them to one site, or narrow --prefer-pods")
 	}
 	return passed("the site of %s has the preferred pods, and wins a partition", site)

@@ -55,7 +55,7 @@ func evaluate(f *facts.Facts) (results []check.Result) {
 		}
 		if f.MemberIsOut && r.State == check.Refused && needsEtcd(name) &&
 			!strings.HasPrefix(r.Remedy, facts.InstallCommand) {
-			r.Remedy = "nothing, until the check etcd passes"
+			r.Remedy = "nothing until the etcd check passes"
 		}
 		isPlacement := name == "dns" || name == "workloads" || name == "databases"
 		if isPlacement && r.State != check.OK && slices.ContainsFunc(f.Cluster.Objects, isLost) {
@@ -76,7 +76,7 @@ func evaluate(f *facts.Facts) (results []check.Result) {
 		add("endpoints", evaluateEndpoints(f))
 		for _, c := range clusterChecks {
 			if f.APIErr != nil {
-				add(c.name, unknown("the API does not answer", ""))
+				add(c.name, unknown("the API does not respond", ""))
 			} else {
 				add(c.name, c.evaluate(f))
 			}
@@ -96,13 +96,14 @@ func evaluateAPI(f *facts.Facts) check.Result {
 	if f.APIErr != nil {
 		return failed(ui.OneLine(f.APIErr.Error()), ui.HintOf(f.APIErr))
 	}
-	return passed("it answers")
+	return passed("it is responding")
 }
 
 func evaluateAPIServer(f *facts.Facts) check.Result {
 	if f.APIServerErr != nil {
 		return failed("this node's apiserver is not ready: "+ui.OneLine(f.APIServerErr.Error()),
-			"it follows its etcd within a minute, else look at its log; stop no other control-plane node")
+			"it should recover within a minute of its etcd; otherwise check its log; "+
+				"do not stop another control-plane node")
 	}
 	return passed("it is ready")
 }
@@ -122,14 +123,14 @@ func evaluateService(s facts.Service, works string) check.Result {
 func evaluateClient(f *facts.Facts, c facts.ClientStatus) check.Result {
 	switch {
 	case !c.Server.IsProxy():
-		return failed(fmt.Sprintf("%s names %s, and not the proxy", c.Kubeconfig, c.Server.URL),
+		return failed(fmt.Sprintf("%s points to %s instead of the proxy", c.Kubeconfig, c.Server.URL),
 			facts.InstallCommand)
 	case c.Route == facts.Direct:
 		return failed("it bypasses the proxy, because it has not restarted", facts.InstallCommand)
 	case c.Route == facts.NotRunning:
-		return failed("it does not run", "look at its log")
+		return failed("it is not running", "check its log")
 	case c.Route == facts.NotConnected:
-		return failed("it has no connection to the API", "mend the proxy, or look at its log")
+		return failed("it has no connection to the API", "fix the proxy, or check its log")
 	}
 	return connectedToProxy(f)
 }
@@ -138,7 +139,7 @@ func evaluateClient(f *facts.Facts, c facts.ClientStatus) check.Result {
 // the rest.
 func connectedToProxy(f *facts.Facts) check.Result {
 	if f.Proxy.Problem != "" {
-		return unknown("it is connected to the proxy, which does not lead it to the API", "")
+		return unknown("it is connected to the proxy, but the proxy cannot connect it to the API", "")
 	}
 	return passed("it is connected to the proxy")
 }
@@ -148,26 +149,26 @@ func evaluateKubeProxy(f *facts.Facts) check.Result {
 	lacking := f.WithoutTwok()
 	switch {
 	case f.APIErr != nil:
-		return unknown("the API does not answer", "")
+		return unknown("the API does not respond", "")
 	case config == nil:
 		return passed("the cluster has none")
 	case f.KubeProxy == facts.NotRunning && !f.Cluster.HasKubeProxyPod:
 		return passed("this node has none") // Calico's operator turns it off, and leaves the ConfigMap
 	case !config.Server.IsProxy() && len(lacking) > 0:
-		return failed("its ConfigMap names "+config.Server.URL+" until every node has the proxy",
+		return failed("its ConfigMap points to "+config.Server.URL+" until every node has the proxy",
 			facts.InstallCommand+", on "+facts.ListNames(lacking))
 	case !config.Server.IsProxy() && !f.Node.IsControlPlane():
-		return failed("its ConfigMap names "+config.Server.URL+" until every node has the proxy",
-			"twok kubeadm check, on a control-plane node, names those that lack it")
+		return failed("its ConfigMap points to "+config.Server.URL+" until every node has the proxy",
+			"twok kubeadm check, on a control-plane node, lists the nodes without it")
 	case !config.Server.IsProxy():
-		return failed("its ConfigMap names "+config.Server.URL+
-			", as it does just after the last installation or kubeadm upgrade",
-			"wait some seconds for the watcher")
+		return failed("its ConfigMap points to "+config.Server.URL+
+			", which is expected just after the last installation or kubeadm upgrade",
+			"wait a few seconds for the watcher")
 	case f.KubeProxy == facts.Direct:
 		return failed("it bypasses the proxy, because it has not restarted",
-			"wait some seconds for the watcher; else "+facts.InstallCommand)
+			"wait a few seconds for the watcher; otherwise run "+facts.InstallCommand)
 	case f.KubeProxy != facts.ThroughProxy:
-		return failed("it has no connection to the API, or does not run", "look at its pod")
+		return failed("it has no connection to the API, or is not running", "check its pod")
 	}
 	return connectedToProxy(f)
 }
@@ -175,17 +176,18 @@ func evaluateKubeProxy(f *facts.Facts) check.Result {
 func evaluateOtherClients(f *facts.Facts) check.Result {
 	if len(f.OtherClients) > 0 {
 		return warned("these programs bypass the proxy: "+ui.Printable(facts.ListNames(f.OtherClients)),
-			"give them the server "+facts.ProxyServer.URL+" with the name "+facts.ProxyServer.Name)
+			"point them to the server "+facts.ProxyServer.URL+" with the TLS server name "+
+				facts.ProxyServer.Name)
 	}
-	return passed("no other program of this node is connected to an apiserver")
+	return passed("no other program on this node is connected to an apiserver")
 }
 
 func evaluateEtcd(f *facts.Facts) check.Result {
 	main := evaluateMainEtcd(f)
 	for _, e := range f.Overrides {
 		if r := evaluateExternalEtcd(e); r.State == check.Refused && main.State != check.Refused {
-			return failed("of --etcd-servers-overrides: "+r.Detail,
-				"take that flag out of the apiserver's manifest, or give that etcd three members")
+			return failed("the etcd in --etcd-servers-overrides: "+r.Detail,
+				"remove that flag from the apiserver's manifest, or give that etcd three members")
 		}
 	}
 	return main
@@ -206,20 +208,20 @@ func evaluateMainEtcd(f *facts.Facts) check.Result {
 func evaluateExternalEtcd(e facts.ExternalEtcd) check.Result {
 	switch {
 	case e.Err != nil:
-		return failed("the external etcd cannot be seen: "+ui.OneLine(e.Err.Error()),
-			"twok status, at one of its members")
+		return failed("the external etcd cannot be queried: "+ui.OneLine(e.Err.Error()),
+			"twok status, on one of its members")
 	case len(e.Voters) < 2:
 		return failed("the external etcd has one voter, which has the only copy of the newest writes",
 			"bring the other member back, or add one")
 	case len(e.Voters) > 2:
-		return passed("the external etcd has %d voters, so it outlasts the loss of one", len(e.Voters))
+		return passed("the external etcd has %d voters, so it tolerates the loss of one", len(e.Voters))
 	}
 	for _, v := range e.Voters {
 		name := ui.Printable(v.Name)
 		if v.Agent == nil {
 			return failed("etcd has two voters, and no agent reports for "+name,
 				facts.InstallCommand+" --join if its machine is a control-plane node, "+
-					"else twok service install agent --join there")
+					"otherwise twok service install agent --join there")
 		}
 		if lost := v.Agent.LostWrites; lost.Is() {
 			return failed("writes of "+name+" may be lost", ui.Printable(lost.Remedy))
@@ -236,29 +238,32 @@ func evaluateOwnEtcd(f *facts.Facts) check.Result {
 	present := f.PresentGuard()
 	switch wanted := facts.DecideGuard(f.Voters, present); {
 	case wanted == facts.NoGuard && f.EtcdErr != nil:
-		return failed(ui.OneLine(f.EtcdErr.Error()), "look at etcd's log")
+		return failed(ui.OneLine(f.EtcdErr.Error()), "check etcd's log")
 	case wanted == facts.NoGuard:
-		return failed("etcd has one member, which nothing can replace",
+		return failed("etcd has one member, so it has no redundancy",
 			"join a second control-plane node, and run "+facts.InstallCommand+" --join on both")
 	case f.NeedsAgent():
 		return failed("etcd has two voters and no agent", facts.InstallCommand)
 	case wanted == facts.LeaderGuard && present == facts.AgentGuard && f.Agent.InPod:
-		return failed(fmt.Sprintf("etcd has %d voters, and still the agent of a pair", f.Voters),
-			"take the patches out of etcd.yaml as docs/static-pod.md says, then "+facts.InstallCommand)
+		return failed(fmt.Sprintf("etcd has %d voters but still runs the agent, which is only for a pair",
+			f.Voters),
+			"remove the patches from etcd.yaml as described in docs/static-pod.md, then run "+
+				facts.InstallCommand)
 	case wanted == facts.LeaderGuard && present != facts.LeaderGuard:
 		return failed(fmt.Sprintf("etcd has %d voters, which need twok leader", f.Voters),
 			facts.InstallCommand)
 	case wanted == facts.LeaderGuard:
-		return evaluateService(f.Leader, fmt.Sprintf("twok leader runs beside %d voters", f.Voters))
+		return evaluateService(f.Leader,
+			fmt.Sprintf("twok leader is running, and etcd has %d voters", f.Voters))
 	case f.Agent.Problem == "" && f.Voters < 2:
 		return failed("this member leads alone, and has the only copy of the newest writes",
-			"bring the other control-plane node back, or the link to it; it rejoins by itself")
+			"bring the other control-plane node back, or the link to it; it rejoins automatically")
 	case f.Agent.Problem == "" && len(f.ControlPlaneWithoutTwok()) > 0:
 		return warned("the agent is armed, but the other member may have none",
 			facts.InstallCommand+" --join, on "+facts.ListNames(f.ControlPlaneWithoutTwok()))
 	case f.Agent.Problem == "" && f.Node.StopsPodsFirst && !f.Agent.InPod && !f.Node.Etcd.OnHost:
-		return warned("the agent is armed, but the kubelet's shutdownGracePeriod ends etcd before "+
-			"it can hand over", "run `systemctl stop kubelet` before a reboot")
+		return warned("the agent is armed, but the kubelet's shutdownGracePeriod stops etcd before it "+
+			"can hand over", "run `systemctl stop kubelet` before a reboot")
 	}
 	return evaluateService(f.Agent, "the agent is armed")
 }
@@ -272,21 +277,23 @@ func evaluateEndpoints(f *facts.Facts) check.Result {
 	case !f.Publisher.IsPresent():
 		remedy := facts.InstallCommand + " --endpoints, on each control-plane node"
 		if len(f.Cluster.Names(func(n facts.ClusterNode) bool { return n.Zone == "" })) > 0 {
-			remedy = "give each node the label " + kube.ZoneLabel + "; then " + remedy
+			remedy = "label each node with " + kube.ZoneLabel + "; then " + remedy
 		}
-		return warned("pods use the apiservers of all zones, and a dead one for some more seconds",
+		return warned("pods use the apiservers of all zones, "+
+			"and keep using a failed one for several seconds",
 			remedy)
 	case f.State.Endpoints == facts.EndpointsFailed:
-		return failed("the apiserver did not come up with "+facts.ReconcilerFlag+", which was taken back",
+		return failed("the apiserver did not come up with "+facts.ReconcilerFlag+
+			", so the change was rolled back",
 			"see journalctl -u twok-kubeadm; "+facts.InstallCommand+" tries again")
 	case f.State.Endpoints == facts.EndpointsPublishing:
 		if what := facts.FlagWaitsFor(f.Cluster, f.Node.Name); what != "" && f.APIErr == nil {
-			return failed("zones are off: the apiserver's restart waits for "+what,
+			return failed("zone routing is off: the apiserver's restart is waiting for "+what,
 				"wait; run "+facts.InstallCommand+" --endpoints on each node that lacks it")
 		}
-		return failed("zones are off until the apiserver has restarted", "wait for the watcher")
+		return failed("zone routing is off until the apiserver has restarted", "wait for the watcher")
 	case f.State.Endpoints == facts.EndpointsOn && !hasFlag:
-		return failed("the apiserver's manifest has lost "+facts.ReconcilerFlag, facts.InstallCommand)
+		return failed("the apiserver's manifest is missing "+facts.ReconcilerFlag, facts.InstallCommand)
 	}
 	return evaluateService(f.Publisher, "pods use the apiserver of their zone")
 }
@@ -294,14 +301,14 @@ func evaluateEndpoints(f *facts.Facts) check.Result {
 func evaluateNodes(f *facts.Facts) check.Result {
 	c := f.Cluster
 	if len(c.Nodes) == 0 && f.Node.IsControlPlane() {
-		return unknown("the API does not answer", "")
+		return unknown("the API does not respond", "")
 	}
 	if len(c.Nodes) == 0 && len(f.OtherServersDown) > 0 {
 		return warned("these apiservers are not ready: "+facts.ListNames(f.OtherServersDown),
 			"twok kubeadm check, on a control-plane node")
 	}
 	if len(c.Nodes) == 0 {
-		return unknown("a worker may not read the other nodes",
+		return unknown("a worker is not allowed to read the other nodes",
 			"twok kubeadm check, on a control-plane node")
 	}
 	var failing []string
@@ -314,16 +321,16 @@ func evaluateNodes(f *facts.Facts) check.Result {
 	switch {
 	case len(f.WithoutTwok()) > 0:
 		return failed("twok is not installed on "+facts.ListNames(f.WithoutTwok()),
-			facts.InstallCommand+" there; delete a Node that is gone for good")
+			facts.InstallCommand+" there; delete any Node that is permanently gone")
 	case len(f.OtherServersDown) > 0:
 		return failed("these apiservers are not ready: "+facts.ListNames(f.OtherServersDown),
 			"wait for them before you stop another control-plane node")
 	case len(failing) > 0:
 		return failed("checks fail on "+ui.Printable(facts.ListNames(failing)),
-			"twok kubeadm check, there")
+			"twok kubeadm check, on those nodes")
 	case len(notReady) > 0:
-		return warned("not ready, so their reports are old: "+facts.ListNames(notReady),
+		return warned("not ready, so their reports are stale: "+facts.ListNames(notReady),
 			"bring them back")
 	}
-	return passed("all %d have twok, and no other one reports a failed check", len(c.Nodes))
+	return passed("all %d nodes have twok, and no other node reports a failed check", len(c.Nodes))
 }

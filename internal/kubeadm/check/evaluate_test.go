@@ -20,7 +20,7 @@ func TestChecks(t *testing.T) {
 		check, says string
 		change      func(*facts.Facts)
 	}{
-		{"kubelet", "not the proxy", func(f *facts.Facts) { f.Clients[0].Server = factstest.Endpoint }},
+		{"kubelet", "instead of the proxy", func(f *facts.Facts) { f.Clients[0].Server = factstest.Endpoint }},
 		{"kubelet", "bypasses", func(f *facts.Facts) { f.Clients[0].Route = facts.Direct }},
 		{"kube-proxy", "kubeadm upgrade", func(f *facts.Facts) { f.Cluster.KubeProxy.Server = factstest.Endpoint }},
 		{"kube-proxy", "bypasses", func(f *facts.Facts) { f.KubeProxy = facts.Direct }},
@@ -31,7 +31,7 @@ func TestChecks(t *testing.T) {
 		{"etcd", "need twok leader", func(f *facts.Facts) { f.Voters = 3 }},
 		{"etcd", "no agent", func(f *facts.Facts) { f.Agent, f.Leader = f.Leader, f.Agent }},
 		{"etcd", "not armed", func(f *facts.Facts) { f.Agent.Problem = "not armed" }},
-		{"endpoints", "has lost", func(f *facts.Facts) { f.Node.APIServer.Command = nil }},
+		{"endpoints", "is missing", func(f *facts.Facts) { f.Node.APIServer.Command = nil }},
 		{"endpoints", "no publisher", func(f *facts.Facts) { f.Publisher = facts.Service{} }},
 		{"nodes", "not installed on w", func(f *facts.Facts) { f.Cluster.Nodes[2].HasProxy = false }},
 		{"nodes", "not ready: b:6443", func(f *facts.Facts) { f.OtherServersDown = []string{"b:6443"} }},
@@ -83,7 +83,7 @@ func TestChecksOfAMemberThatIsOut(t *testing.T) {
 		remedies[r.Name] = r.Remedy
 	}
 	for name, want := range map[string]string{"etcd": "check the link", "proxy": facts.InstallCommand,
-		"apiserver": "nothing, until", "kubelet": "nothing, until"} {
+		"apiserver": "nothing until", "kubelet": "nothing until"} {
 		if !strings.HasPrefix(remedies[name], want) {
 			t.Errorf("%s: %q, want %q", name, remedies[name], want)
 		}
@@ -108,7 +108,7 @@ func TestExternalEtcdIsProtectedOnlyIfSeen(t *testing.T) {
 		"no agent reports for etcd2": {Voters: []facts.Voter{armed, {Name: "etcd2"}}},
 		"not armed: mode-observe":    {Voters: []facts.Voter{armed, {Name: "etcd2", Agent: &agentreport.Report{Reason: "mode-observe"}}}},
 		"one voter":                  {Voters: []facts.Voter{armed}},
-		"cannot be seen":             {Err: errors.New("refused")},
+		"cannot be queried":          {Err: errors.New("refused")},
 	} {
 		for _, own := range []*facts.LocalEtcd{nil, {OnHost: true}} {
 			f := factstest.ProtectedNode()

@@ -118,7 +118,7 @@ func (f forecast) whyStays(p *corev1.Pod) string {
 	case node.Spec.Unschedulable:
 		return "its node is cordoned"
 	case !f.survivorsOf(node.Name, enforces):
-		return "no other watcher is in the mode enforce"
+		return "no other watcher is in enforce mode"
 	case !kube.IsControlPlane(node) && t.Way == placement.Replaced:
 		return ofWorker
 	case t.Way == placement.Replaced && f.Loss.EvictAfter == nodeloss.Never && !t.Immediate:

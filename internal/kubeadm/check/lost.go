@@ -17,11 +17,11 @@ import (
 // This file has the checks of the node-loss controller.
 
 func evaluateWatcher(f *facts.Facts) check.Result {
-	r := evaluateService(f.Watcher, "it runs")
+	r := evaluateService(f.Watcher, "it is running")
 	if r.State == check.OK && f.AccessErr != nil {
 		return failed("it cannot act on a lost node: "+ui.OneLine(f.AccessErr.Error()),
-			"wait some seconds for its token; after an upgrade run "+facts.InstallCommand+
-				"; else see journalctl -u twok-kubeadm")
+			"wait a few seconds for its token; after an upgrade run "+facts.InstallCommand+
+				"; otherwise see journalctl -u twok-kubeadm")
 	}
 	return r
 }
@@ -38,7 +38,8 @@ func controlPlaneWithout(f *facts.Facts, has func(nodeloss.State) bool) (names [
 
 func evaluateFencing(f *facts.Facts) check.Result {
 	if f.LossErr != nil {
-		return failed(f.LossErr.Error(), "correct that, or give "+facts.InstallCommand+" another value")
+		return failed(f.LossErr.Error(),
+			"fix that, or run "+facts.InstallCommand+" with a different value")
 	}
 	if f.Survey == nil {
 		return withoutSurvey(f)
@@ -52,16 +53,17 @@ func evaluateFencing(f *facts.Facts) check.Result {
 		}
 	}
 	var says findings
-	says.add("without a fence command, the pods of these wait for their node", waiting)
-	says.add("a fence would leave these pods down until a person switches their node on, and "+
-		"after five minutes Kubernetes would evict them", ahead.stranded())
+	says.add("without a fence command, the pods of these workloads wait for their node to return",
+		waiting)
+	says.add("fencing would leave these pods down until an administrator powers their node on, "+
+		"and after five minutes Kubernetes would evict them", ahead.stranded())
 	mayBeFenced := func(n *corev1.Node) bool {
 		return !nodeloss.IsExempt(n) && ahead.survivorsOf(n.Name, fences)
 	}
 	fenceMatters := len(waiting) > 0 || slices.ContainsFunc(f.Cluster.Objects, mayBeFenced)
 	switch drivers := replicatedStorage(f.Survey); {
 	case len(drivers) > 0 && fenceMatters:
-		says.add("a fence can switch off the only current replica of a volume of", drivers)
+		says.add("fencing a node can power off the only up-to-date replica of a volume of", drivers)
 		return warned(says.String(),
 			"read "+statePage+" before you use a fence command, and "+FencingPage+" for a power-on command")
 	case len(waiting) > 0:
@@ -73,7 +75,7 @@ func evaluateFencing(f *facts.Facts) check.Result {
 	case len(lacking) == 0:
 		return passed("each control-plane node has a fence command")
 	}
-	return passed("no pod could move because of a fence command")
+	return passed("a fence command would not allow any more pods to move")
 }
 
 func isLost(n *corev1.Node) bool { return nodeloss.StateOf(n).Lost }
@@ -85,23 +87,24 @@ func evaluateNode(n *corev1.Node) check.Result {
 	taint := "kubectl taint node " + n.Name + " " + corev1.TaintNodeOutOfService
 	switch {
 	case state.FalseProof:
-		return failed("the fence command has called "+n.Name+" off, and it is back without a reboot; "+
-			"its pods may have run twice, and it is not fenced again", "check their data, correct the "+
-			"command, and run kubectl annotate node "+n.Name+" "+nodeloss.FalseProofAnnotation+"-")
+		return failed("the fence command reported "+n.Name+" as powered off, but the node is back "+
+			"without a reboot; its pods may have run twice, and it will not be fenced again",
+			"check their data, correct the "+
+				"command, and run kubectl annotate node "+n.Name+" "+nodeloss.FalseProofAnnotation+"-")
 	case facts.IsUp(n) && state.OwnTaint:
-		return failed(n.Name+" is back, and still has a taint of twok",
-			"wait: the watcher removes it; else see journalctl -u twok-kubeadm")
+		return failed(n.Name+" is back, but still has a twok taint",
+			"wait for the watcher to remove it; otherwise see journalctl -u twok-kubeadm")
 	case facts.IsUp(n) && tainted:
-		return failed(n.Name+" is ready, and has the taint "+corev1.TaintNodeOutOfService, taint+"-")
+		return failed(n.Name+" is ready, but has the taint "+corev1.TaintNodeOutOfService, taint+"-")
 	case !state.Lost && state.MayGoOff:
-		return failed(n.Name+" is back, and a fence command that did not succeed may still switch it off",
+		return failed(n.Name+" is back, but a fence command that did not succeed may still power it off",
 			"wait for --fence-timeout")
 	case state.Lost && state.FenceFails && !tainted:
-		return failed(fmt.Sprintf("%s is lost, and the fence command on %s has not proved that it is "+
-			"off", n.Name, state.FencedBy), "switch it off, and then run "+taint+"=twok:NoExecute")
+		return failed(fmt.Sprintf("%s is lost, and the fence command on %s has not confirmed that it "+
+			"is powered off", n.Name, state.FencedBy), "power it off, then run "+taint+"=twok:NoExecute")
 	case state.Lost && state.PowerOnFails:
 		return failed("the power-on command fails for "+n.Name,
-			"switch it on; journalctl -u twok-kubeadm has the command's output")
+			"power it on; journalctl -u twok-kubeadm has the command's output")
 	}
 	return passed("")
 }
@@ -134,22 +137,22 @@ func evaluateLostNodes(f *facts.Facts) check.Result {
 		return warned("this node was installed by an earlier release, which leaves the pods of a lost "+
 			"node to Kubernetes for six minutes", facts.InstallCommand)
 	case len(stalled) > 0:
-		return warned("stalled, although their ports answer: "+facts.ListNames(stalled),
-			"check their disks and container runtimes, or switch them off")
+		return warned("stalled, although their ports respond: "+facts.ListNames(stalled),
+			"check their disks and container runtimes, or power them off")
 	case len(lost) > 0:
 		return warned("lost: "+facts.ListNames(lost),
 			"bring them back; for a node that is off and not fenced, see "+FencingPage+"#what-can-go-wrong")
 	case len(fenced) > 0:
-		return warned("lost, and fenced: "+facts.ListNames(fenced), "switch them on")
+		return warned("lost, and fenced: "+facts.ListNames(fenced), "power them on")
 	case len(unwatched) > 0:
 		return warned("the watcher is stopped, or was installed by an earlier release, on "+
 			facts.ListNames(unwatched), facts.InstallCommand+" there")
 	case len(older) > 0:
-		return warned("the watcher of 0.3.0, which also evicts pods at a reboot, runs on "+
+		return warned("the 0.3.0 watcher, which also evicts pods during a reboot, runs on "+
 			facts.ListNames(older), "upgrade twok there, and run "+facts.InstallCommand)
 	case len(idle) > 0:
 		return warned("the watcher's mode leaves a lost node to Kubernetes, on "+facts.ListNames(idle),
-			facts.InstallCommand+" --mode enforce, there")
+			facts.InstallCommand+" --mode enforce on those nodes")
 	}
 	says := findings{"no node is lost"}
 	says.add("exempt by the label "+placement.PolicyLabel, exempt)

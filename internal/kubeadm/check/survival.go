@@ -39,7 +39,7 @@ func evaluateDNS(f *facts.Facts) check.Result {
 	ready := facts.Serving(c.DNS)
 	w := facts.WhereaboutsOf(ready, c.Objects)
 	const look = "kubectl -n kube-system describe pods -l k8s-app=kube-dns"
-	remedy := "wait for the watcher; if it stays so, no other node takes CoreDNS"
+	remedy := "wait for the watcher; if this persists, CoreDNS cannot be scheduled on another node"
 	if !f.State.Applications {
 		remedy = facts.InstallCommand
 	} else if f.Loss.Mode != daemon.Enforce {
@@ -56,9 +56,10 @@ func evaluateDNS(f *facts.Facts) check.Result {
 		return failed("CoreDNS has one replica, on "+w.Node,
 			"kubectl -n kube-system scale deployment coredns --replicas 2")
 	case w.Node != "":
-		return failed("all of CoreDNS is on "+w.Node+", whose loss would end the cluster's DNS", remedy)
+		return failed("all ready CoreDNS replicas are on "+w.Node+
+			", whose loss would take down the cluster's DNS", remedy)
 	case w.Zone != "":
-		return warned("all of CoreDNS is in the zone "+w.Zone, remedy)
+		return warned("all ready CoreDNS replicas are in the zone "+w.Zone, remedy)
 	}
 	return passed("CoreDNS is on more than one node")
 }
@@ -76,9 +77,9 @@ func evaluateSites(f *facts.Facts) check.Result {
 		// Three control-plane nodes with one label may well be at one site.
 		spansSites := len(controlPlane) > 1 && (zone == "" || len(f.Cluster.ControlPlane()) == 2)
 		if spansSites && enough < len(names) {
-			return warned(fmt.Sprintf("Kubernetes takes %d nodes for one zone, and stops evicting when a "+
-				"site with %d of them is lost", len(names), enough),
-				"give each node the label "+kube.ZoneLabel+" with the name of its site")
+			return warned(fmt.Sprintf("Kubernetes treats %d nodes as one zone, "+
+				"and stops evicting when a site with %d of them is lost", len(names), enough),
+				"set the label "+kube.ZoneLabel+" on each node to the name of its site")
 		}
 	}
 	return passed("Kubernetes keeps evicting when a site is lost")

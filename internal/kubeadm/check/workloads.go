@@ -86,14 +86,14 @@ func evaluateWorkloads(f *facts.Facts) check.Result {
 	}
 	var says findings
 	says.add("the label "+placement.PolicyLabel+" is neither never nor immediate", mislabelled)
-	says.add("all ready replicas are together", together)
+	says.add("all ready replicas are in one place", together)
 	says.add("the only replica would not move soon", stuck)
 	warns := len(says) > 0
 	says.add("the only replica would be down until it has moved", single)
 	if len(says) == 0 {
 		says = findings{"each has ready replicas on more than one node"}
 	}
-	says.add("a lost replica would stay in its Services as long as without twok", slow)
+	says.add("a lost replica would stay in its Services for as long as it would without twok", slow)
 	if warns {
 		return warned(says.String(), "follow "+LossPage+"#prepare-a-workload")
 	}
@@ -131,11 +131,13 @@ func evaluateWebhooks(f *facts.Facts) check.Result {
 		}
 	}
 	var says findings
-	says.add("one loss would make the API refuse the writes that these check", blocking)
-	says.add("one loss would delay the writes that these check, and then leave them unchecked",
+	says.add("a single failure would make the API reject the writes that these webhooks check",
+		blocking)
+	says.add("a single failure would delay the writes that these webhooks check, "+
+		"and then leave them unchecked",
 		delaying)
 	if len(says) > 0 {
-		return warned(says.String(), "give each a replica at another site")
+		return warned(says.String(), "run a replica of each at another site")
 	}
 	return passed("no admission webhook depends on one node")
 }
@@ -165,7 +167,7 @@ func evaluateMayStop(f *facts.Facts, node string) check.Result {
 	case len(there) > 0:
 		return failed("these have all their ready replicas on "+node+": "+
 			ui.Printable(strings.Join(there, ", ")),
-			"give them a replica on another node, or accept that they are down until "+node+" is back")
+			"add a replica on another node, or accept that they are down until "+node+" is back")
 	}
 	return passed("each workload on %s has a ready replica on another node", node)
 }

@@ -218,7 +218,7 @@ func ReadAPIServers(ctx context.Context, a API, n Node) (servers []netip.AddrPor
 		}
 	}
 	if len(servers) == 0 {
-		return nil, errors.New("the Endpoints default/kubernetes name no apiserver")
+		return nil, errors.New("the Endpoints default/kubernetes list no apiserver")
 	}
 	slices.SortFunc(servers, netip.AddrPort.Compare)
 	return slices.Compact(servers), nil
@@ -254,7 +254,7 @@ func FlagWaitsFor(c Cluster, self string) string {
 		{"--endpoints on", func(n ClusterNode) bool {
 			return n.ControlPlane && n.Report.Endpoints == EndpointsOff
 		}},
-		{"a ready slice of", func(n ClusterNode) bool { return n.ControlPlane && !n.SliceReady }},
+		{"a ready slice for", func(n ClusterNode) bool { return n.ControlPlane && !n.SliceReady }},
 		{"the apiserver of", func(n ClusterNode) bool {
 			earlier := n.Name < self && n.Report.Endpoints != EndpointsOn
 			return n.ControlPlane && (earlier || n.Report.Endpoints == EndpointsFailed)

@@ -163,7 +163,7 @@ func (ps Processes) otherClients(servers []netip.AddrPort) (names []string) {
 func (ps Processes) ExpectRoute(p Process, oldPID int, to Server) error {
 	switch r := ps.routeOf(p); {
 	case r == NotRunning:
-		return errors.New("it does not run")
+		return errors.New("it is not running")
 	case p.PID == oldPID:
 		return errors.New("it has not restarted")
 	case r == NotConnected:

@@ -86,7 +86,7 @@ func etcdOnHost(ctx context.Context, apiserver StaticPod) (*LocalEtcd, error) {
 
 func (e LocalEtcd) survey(ctx context.Context) (voters int, leads bool, err error) {
 	if len(e.port.URLs) == 0 {
-		return 0, false, fmt.Errorf("no etcd runs on %s", e.DataDir)
+		return 0, false, fmt.Errorf("no etcd is running with the data directory %s", e.DataDir)
 	}
 	answers, err := e.port.Survey(ctx)
 	if err == nil {
@@ -111,7 +111,7 @@ func (e LocalEtcd) survey(ctx context.Context) (voters int, leads bool, err erro
 func FindEtcd(ctx context.Context) (port clientport.Config, isLocal bool, err error) {
 	n, err := ReadNode()
 	if err == nil && !n.IsControlPlane() {
-		err = errors.New("this node has no manifest of an apiserver")
+		err = errors.New("this node has no kube-apiserver manifest")
 	}
 	if err == nil && n.Etcd == nil {
 		n.Etcd, err = etcdOnHost(ctx, *n.APIServer)
@@ -122,7 +122,7 @@ func FindEtcd(ctx context.Context) (port clientport.Config, isLocal bool, err er
 	case n.Etcd == nil:
 		return etcdOf(*n.APIServer), false, nil
 	case len(n.Etcd.port.URLs) == 0:
-		return port, true, fmt.Errorf("no etcd runs on %s", n.Etcd.DataDir)
+		return port, true, fmt.Errorf("no etcd is running with the data directory %s", n.Etcd.DataDir)
 	}
 	return n.Etcd.port, true, nil
 }

@@ -262,10 +262,10 @@ func (f *Facts) readServices(ctx context.Context) {
 		}
 		switch status, body, err := svc.Ask(ctx, route); {
 		case err != nil && s.InPod:
-			s.Problem = "its pod does not answer: " + err.Error()
-			s.Remedy = "look at the pod's log"
+			s.Problem = "its pod does not respond: " + err.Error()
+			s.Remedy = "check the pod's log"
 		case err != nil:
-			s.Problem = "it does not answer: " + err.Error()
+			s.Problem = "it does not respond: " + err.Error()
 			s.Remedy = InstallCommand
 		case status != http.StatusOK:
 			s.Problem, s.Remedy = explain(body)
@@ -285,7 +285,7 @@ func (f *Facts) readServices(ctx context.Context) {
 func (f *Facts) explainAgent(health []byte) (problem, remedy string) {
 	var st agent.Status
 	if err := json.Unmarshal(health, &st); err != nil {
-		return "its /health is no agent's: " + err.Error(), ""
+		return "its /health response is not from an agent: " + err.Error(), ""
 	}
 	f.MemberIsOut = !st.Phase().HasLeader()
 	if st.LostWrites.Is() {
@@ -293,7 +293,7 @@ func (f *Facts) explainAgent(health []byte) (problem, remedy string) {
 		return "writes of this member may be lost", st.LostWrites.Remedy
 	}
 	if len(st.Warnings) > 0 {
-		return "the agent's checks refuse: " + strings.Join(st.Warnings, ", "), "twok agent --check"
+		return "the agent's checks fail: " + strings.Join(st.Warnings, ", "), "twok agent --check"
 	}
 	return "the agent is not armed: " + st.Reason, st.Remedy
 }

@@ -34,7 +34,7 @@ const (
 )
 
 // ErrNoNode says that this machine has no kubeconfig of a kubelet.
-var ErrNoNode = errors.New("this machine is no node of a kubeadm cluster: it has no " +
+var ErrNoNode = errors.New("this machine is not a node of a kubeadm cluster: it has no " +
 	install.KubeletKubeconfig)
 
 // Node is what kubeadm's files say of this machine.
@@ -101,7 +101,7 @@ func ReadNode() (n Node, err error) {
 	_, err = os.Stat(install.KubeletKubeconfig)
 	if errors.Is(err, fs.ErrNotExist) {
 		return n, ui.Hint(ErrNoNode, "run it on a node, after `kubeadm init` or `kubeadm join`; "+
-			"beside another etcd run `twok service install agent`")
+			"for any other etcd, run `twok service install agent`")
 	}
 	if err := n.readIdentity(); err != nil {
 		if errors.Is(err, fs.ErrPermission) {

@@ -14,7 +14,7 @@ import (
 func ParseSelector(text string) (string, error) {
 	selector, err := labels.Parse(text)
 	if err != nil {
-		return "", fmt.Errorf("give a label selector such as role=primary: %w", err)
+		return "", fmt.Errorf("use a label selector such as role=primary: %w", err)
 	}
 	return selector.String(), nil
 }

@@ -62,10 +62,10 @@ func ReadState() (*State, error) {
 	switch {
 	case s.Format > stateFormat:
 		return nil, ui.Hint(fmt.Errorf("%s has the format %d", StateFile, s.Format),
-			"use the newer twok that has written it")
+			"use the newer twok release that wrote it")
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return nil, ui.Hint(fmt.Errorf("%s: %w", StateFile, err),
-			"restore that file; without it, `twok kubeadm remove` does not know what to take back")
+			"restore that file; without it, `twok kubeadm remove` does not know what to undo")
 	}
 	return s, nil
 }

@@ -46,7 +46,7 @@ func (w *Watcher) keepAccess(ctx context.Context, r lossRole) {
 		}
 		wait = min(wait, time.Second) // after a boot, the other nodes wait for this one's heartbeat
 		if text := ui.OneLine(err.Error()); text != lastError {
-			w.log.Warn("the node-loss controller gets no new token", zap.String("error", text))
+			w.log.Warn("the node-loss controller cannot renew its token", zap.String("error", text))
 			lastError = text
 		}
 	}

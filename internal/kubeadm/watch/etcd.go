@@ -58,7 +58,7 @@ func (s store) State(ctx context.Context) (e nodeloss.Etcd, err error) {
 			}
 			token, err := c.Get(ctx, pairtoken.Key, clientv3.WithCountOnly())
 			if err == nil && token.Count > 0 {
-				err = errors.New("etcd is a pair of twok, and no agent reports whether it is paused")
+				err = errors.New("etcd is a twok pair, but no agent reports whether it is paused")
 			}
 			return err
 		})
@@ -109,7 +109,7 @@ func (s store) Hold(ctx context.Context, why string, ttl time.Duration) (func() 
 func (s store) setPreferred(ctx context.Context, preferred bool) error {
 	set := func(ctx context.Context, c *clientv3.Client, _ []facts.Voter, isLocal bool) error {
 		if !isLocal {
-			return errors.New("--prefer-pods needs a member of etcd on this node")
+			return errors.New("--prefer-pods needs an etcd member on this node")
 		}
 		list, err := c.MemberList(ctx)
 		if err != nil {

@@ -23,11 +23,11 @@ var runtimeFiles = []string{
 // is left to the kubelet.
 func (w *Watcher) responds(ctx context.Context) error {
 	if err := syncFile(facts.StateDir); err != nil {
-		w.log.Warn("a test write to the disk has failed", zap.Error(err))
+		w.log.Warn("a test write to the disk failed", zap.Error(err))
 	}
 	for _, file := range runtimeFiles {
 		if err := readUncached(file); err != nil && !errors.Is(err, os.ErrNotExist) {
-			w.log.Warn("a test read from the disk has failed", zap.Error(err))
+			w.log.Warn("a test read from the disk failed", zap.Error(err))
 		}
 	}
 	return cri.CheckHang(ctx)

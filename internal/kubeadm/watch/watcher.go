@@ -98,7 +98,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 			text = ui.OneLine(err.Error())
 		}
 		if text != w.lastError && err != nil {
-			w.log.Warn("the round failed, and is repeated", zap.String("error", text))
+			w.log.Warn("the round failed and will be retried", zap.String("error", text))
 		}
 		w.lastError = text
 		if !daemon.Sleep(ctx, wait) {
@@ -206,7 +206,7 @@ func (w *Watcher) startAPIServer(ctx context.Context, f *facts.Facts) error {
 		w.etcdWasDown = false
 	case w.etcdWasDown && f.APIServer.PID == 0:
 		w.etcdWasDown = false
-		w.log.Info("etcd is back: ending the kubelet's back-off for the apiserver")
+		w.log.Info("etcd is back: resetting the kubelet's back-off for the apiserver")
 		return change.EndBackOff(ctx, facts.APIServerName, f.Node.APIServer.Flag("tls-cert-file"))
 	}
 	return nil
@@ -243,7 +243,7 @@ func (w *Watcher) Status() check.Report { return *w.report.Load() }
 func (w *Watcher) Live() error {
 	age := time.Since(*w.roundAt.Load())
 	if age > change.RestartTimeout+w.cfg.Load().Interval {
-		return fmt.Errorf("no round has begun for %v", age.Round(time.Second))
+		return fmt.Errorf("no round has started for %v", age.Round(time.Second))
 	}
 	return nil
 }

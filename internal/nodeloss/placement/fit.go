@@ -48,11 +48,11 @@ var filters = []struct {
 	{trial.isUp, "no other node is ready for pods"},
 	{trial.hasVolumes, "its volume is local"},
 	{trial.tolerates, "it does not tolerate the taints of the other nodes"},
-	{trial.selects, "it selects no other node"},
+	{trial.selects, "its node selector or nodeAffinity matches no other node"},
 	{trial.suitsNeighbours, "its pod affinity or anti-affinity allows no other node"},
 	{trial.keepsSpread, "its topology spread constraint allows no other node"},
 	{trial.hasRoom, "no other node has room for it"},
-	{trial.hasImages, "its image is from no registry, and no other node lists it"},
+	{trial.hasImages, "its image is not from a registry, and no other node lists it"},
 }
 
 // WhyNowhereElse says why no node would run a pod's successor, or nothing. It leaves out the pod's

@@ -178,15 +178,15 @@ func (c *Catalog) whyStays(p *corev1.Pod, l lineage, t Treatment) string {
 	case t.OfNode:
 		return "it belongs to its node"
 	case l.parent.UID == "":
-		return "nothing would create it again"
+		return "nothing would recreate it"
 	case l.parent.Kind == "Job":
 		return "its Job would count a failure"
 	case l.direct.NamesNode:
-		return "its template names the node"
+		return "its template sets nodeName"
 	case tolerates(p.Spec.Tolerations, LostTaint), tolerates(p.Spec.Tolerations, fenced):
 		return "it tolerates the taints of a lost node"
 	case slices.Contains(c.volumesOf(p), nil):
-		return "one of its claims has no volume"
+		return "one of its PersistentVolumeClaims has no volume"
 	case l.is("StatefulSet") && p.Labels[appsv1.StatefulSetRevisionLabel] != l.direct.Revision &&
 		!t.Immediate:
 		return "its StatefulSet would start another revision"
@@ -201,9 +201,9 @@ func whyOnlyOnce(p *corev1.Pod, l lineage) string {
 	case hasDisk(p):
 		return "it has a volume"
 	case l.is("StatefulSet"):
-		return "it is of a StatefulSet"
+		return "it belongs to a StatefulSet"
 	case l.deployment.Recreate:
-		return "it has the strategy Recreate"
+		return "it uses the Recreate strategy"
 	}
 	return ""
 }
@@ -215,7 +215,7 @@ func whyNotReplaced(p *corev1.Pod, l lineage, immediate bool) string {
 	case l.byOperator && !immediate:
 		return "an operator manages it"
 	case !l.is("ReplicaSet") || l.direct.Owner.Kind != "Deployment" || !hasHash:
-		return "it is not of a Deployment"
+		return "it does not belong to a Deployment"
 	case (l.direct.ToleratesUnreachable || !isEvicted) && !immediate:
 		return "it has a toleration of its own"
 	}

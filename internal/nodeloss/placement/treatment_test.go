@@ -92,16 +92,16 @@ func TestTreatmentOf(t *testing.T) {
 	for _, c := range []struct{ owner, namespace, label, spec, want, why string }{
 		{web, "", "", "volumes: [{emptyDir: {}}], " + usual, "replaced", ""},
 		{"ReplicaSet/addon", "", "", "", "replaced", ""},
-		{"ReplicaSet/named", "", "", "", "stays", "names the node"},
+		{"ReplicaSet/named", "", "", "", "stays", "sets nodeName"},
 		{"ReplicaSet/patient", "", "", "", "moves", "toleration of its own"},
 		{"ReplicaSet/recreate", "", "", "", "moves fence", "Recreate"},
-		{"ReplicaSet/plain", "", "", "", "moves", "not of a Deployment"},
+		{"ReplicaSet/plain", "", "", "", "moves", "not belong to a Deployment"},
 		{"ReplicaSet/unknown", "", "", "", "stays untouched", "not known"},
 		{"StatefulSet/plain", "", "", "", "moves fence", "StatefulSet"},
 		{"DaemonSet/plain", "", "immediate", "", "stays", "belongs to its node"},
 		{"DaemonSet/updating", "", "", "", "stays ready", "belongs to its node"},
 		{"Job/j", "", "", "", "stays ready", "Job"},
-		{"", "", "", "", "stays", "nothing would create it"},
+		{"", "", "", "", "stays", "nothing would recreate it"},
 		{web, "", "", "tolerations: [{operator: Exists}]", "stays", "tolerates"},
 		{web, "", "", "tolerations: [{key: node.kubernetes.io/unreachable}]", "moves", "toleration"},
 
@@ -129,7 +129,7 @@ func TestTreatmentOf(t *testing.T) {
 		{web, "never", "immediate", hostPath("/data", false), "replaced", ""},
 		{"ReplicaSet/owned", "immediate", "", "", "replaced", ""},
 		{"StatefulSet/plain", "", "immediate", "", "moves asks", "StatefulSet"},
-		{"", "", "immediate", "", "stays asks", "nothing would create it"},
+		{"", "", "immediate", "", "stays asks", "nothing would recreate it"},
 	} {
 		p := parse[corev1.Pod](t, "{metadata: {"+ownedBy(c.owner)+"}, spec: {"+c.spec+"}}")
 		p.Namespace = c.namespace

@@ -43,7 +43,7 @@ func (r *rules) set(service, to netip.AddrPort) error {
 		err = replaceTable(c, service, to)
 	}
 	if err != nil {
-		return fmt.Errorf("the table %s of nftables: %w", tableName, err)
+		return fmt.Errorf("the nftables table %s: %w", tableName, err)
 	}
 	*r = rules{to: to, known: true}
 	return nil

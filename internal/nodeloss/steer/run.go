@@ -73,7 +73,7 @@ func Run(ctx context.Context, cfg Config, log *zap.Logger) {
 		}
 	}
 	if err := s.rules.set(netip.AddrPort{}, netip.AddrPort{}); err != nil {
-		log.Warn("the table "+tableName+" of nftables stays, and has no effect", zap.Error(err))
+		log.Warn("the nftables table "+tableName+" remains, but has no effect", zap.Error(err))
 	}
 }
 
@@ -98,7 +98,7 @@ func (s *steerer) round(ctx context.Context) (wait time.Duration, err error) {
 	}
 	if !s.Enforce {
 		if p.to.IsValid() && p.to != s.observed {
-			s.log.Info("not done, because the mode is observe", zap.String("refused", "steer"),
+			s.log.Info("skipped because the mode is observe", zap.String("refused", "steer"),
 				zap.Stringer("to", p.to))
 		}
 		s.observed = p.to
@@ -117,7 +117,7 @@ func (s *steerer) steer(service, to netip.AddrPort) error {
 		return err
 	}
 	if to.IsValid() {
-		s.Done("steer", "an apiserver does not answer, so this node's pods now use "+to.String())
+		s.Done("steer", "an apiserver does not respond, so this node's pods now use "+to.String())
 	} else {
 		s.Done("end-steering", "kube-proxy chooses the apiserver for this node's pods again")
 	}
@@ -133,7 +133,7 @@ func (s *steerer) endConnections(service netip.AddrPort, dead []netip.Addr) erro
 			return err
 		}
 		if count > 0 {
-			s.Done("end-connections", "ended the connections of this node's pods to a dead apiserver")
+			s.Done("end-connections", "closed the connections of this node's pods to a dead apiserver")
 		}
 	}
 	s.ended = dead
