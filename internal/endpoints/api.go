@@ -176,7 +176,7 @@ func (c *client) denied(ctx context.Context) (missing []permission, err error) {
 		body := fmt.Appendf(nil, `{"apiVersion":"authorization.k8s.io/v1",`+
 			`"kind":"SelfSubjectAccessReview","spec":{"resourceAttributes":%s}}`, attributes)
 		type review struct{ Status struct{ Allowed bool } }
-		r, err := send[review](ctx, c, "ask for the permissions", http.MethodPost, reviewsPath, body)
+		r, err := send[review](ctx, c, "check the permissions", http.MethodPost, reviewsPath, body)
 		if err != nil {
 			return nil, err
 		}
@@ -200,7 +200,7 @@ func apiProblem(err error) Problem {
 		return problem(NoAPI, "find out who else writes this object; each node needs its own --node",
 			"%v", err)
 	}
-	return problem(NoAPI, "check --server, and that an apiserver works", "%v", err)
+	return problem(NoAPI, "check --server, and that an apiserver is healthy", "%v", err)
 }
 
 const applyRBAC = "apply deploy/kubernetes/endpoints/rbac.yaml, and bind its roles to this user"

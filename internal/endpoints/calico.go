@@ -40,7 +40,7 @@ func (c *client) calicoProblems(ctx context.Context) ([]Problem, error) {
 		return nil, err
 	}
 	return []Problem{problem(Calico,
-		"do without the publisher, or disable bpfNetworkBootstrap: docs/endpoints.md#calico",
-		"Calico runs with bpfNetworkBootstrap: with a slice for each apiserver, its operator would "+
-			"restart calico-node on all nodes again and again")}, nil
+		"do not use the publisher, or disable bpfNetworkBootstrap: docs/endpoints.md#calico",
+		"Calico runs with bpfNetworkBootstrap: with a slice for each apiserver, "+
+			"its operator would repeatedly restart calico-node on all nodes")}, nil
 }

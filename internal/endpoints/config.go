@@ -71,9 +71,10 @@ var (
 func (c Config) Validate() error {
 	switch {
 	case !nodePattern.MatchString(c.Node):
-		return fmt.Errorf("--node is %q: give this machine's name as in `kubectl get nodes`", c.Node)
+		return fmt.Errorf("--node is %q: set it to this machine's name as shown by `kubectl get nodes`",
+			c.Node)
 	case c.Address.IsValid() && (!c.Address.IsGlobalUnicast() || c.Address.Zone() != ""):
-		return fmt.Errorf("--address is %v: give an address that pods on other nodes reach", c.Address)
+		return fmt.Errorf("--address is %v: use an address that pods on other nodes can reach", c.Address)
 	case c.Port < 1 || c.Port > 65535:
 		return fmt.Errorf("--port is %d: it must be 1 to 65535", c.Port)
 	case c.APIServerPort < 0 || c.APIServerPort > 65535:
@@ -85,7 +86,7 @@ func (c Config) Validate() error {
 	}
 	for _, z := range c.Zones {
 		if !zonePattern.MatchString(z) || z == noZone {
-			return fmt.Errorf("--zones has %q: give values of the label %s", z, zoneLabel)
+			return fmt.Errorf("--zones contains %q: use values of the label %s", z, zoneLabel)
 		}
 	}
 	if c.Server == "" {

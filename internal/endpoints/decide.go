@@ -87,8 +87,8 @@ func decide(cfg Config, h history, v view) (plan, history) {
 		observeSuspicions(v).observeLeases(v, leaseName)
 	for _, s := range v.slices {
 		if !s.managedByTwok() && s.Meta.Name != serviceName {
-			r.addProblem(ForeignSlice, "stop the program that writes it, and delete it",
-				"the slice %s is in the Service and is not twok's", s.Meta.Name)
+			r.addProblem(ForeignSlice, "stop the controller that writes the slice, then delete the slice",
+				"the slice %s belongs to the Service but is not managed by twok", s.Meta.Name)
 		}
 	}
 	if r.ownSlice == nil || r.ownSlice.managedByTwok() {
@@ -150,8 +150,8 @@ func (r *round) reportEmpty() {
 		return w.slice != nil && w.slice.inService() && w.slice.ready()
 	})
 	if !fills && !slices.ContainsFunc(r.slices, slice.ready) {
-		r.addProblem(ServiceEmpty, "set the mode enforce, or restart an apiserver without "+
-			"--endpoint-reconciler-type=none",
+		r.addProblem(ServiceEmpty,
+			"set --mode enforce, or restart an apiserver without --endpoint-reconciler-type=none",
 			"the Service has no ready endpoint, so no pod reaches the API")
 	}
 }
@@ -163,10 +163,11 @@ func (r *round) publish(want slice) {
 	switch {
 	case r.localHealth.state == Unready:
 		r.addProblem(ServerDown, "see the logs of this node's apiserver and etcd; "+listenRemedy,
-			"%v is not ready: %s", r.target, cmp.Or(r.localHealth.detail, "it has only begun to answer"))
+			"%v is not ready: %s", r.target,
+			cmp.Or(r.localHealth.detail, "it has only just started responding"))
 	case r.localHealth.state == Unknown && r.localHealth.detail != "" && !r.localHealth.failing():
 		r.addProblem(ProbeInconclusive, "check --port, --server-name and the credentials",
-			"%v cannot be evaluated, so the slice stays as it is: %s", r.target, r.localHealth.detail)
+			"%v cannot be evaluated, so the slice is left unchanged: %s", r.target, r.localHealth.detail)
 	}
 	alreadyReady := r.ownSlice != nil && r.ownSlice.ready()
 	switch {
@@ -187,7 +188,7 @@ func (r *round) publishReady(want slice, alreadyReady bool) {
 	all = append(all, want)
 	assignment := assignZones(zonesOf(all), where(all, slice.ready))
 	if len(assignment.unassigned) > 0 {
-		r.addProblem(TooManyZones, "name fewer --zones, or add a server",
+		r.addProblem(TooManyZones, "list fewer --zones, or add a server",
 			"an endpoint has room for %d zones, so pods in %s use all ready servers",
 			maxHints, strings.Join(assignment.unassigned, ", "))
 	}
@@ -204,7 +205,7 @@ func (r *round) publishReady(want slice, alreadyReady bool) {
 		why = "its zones, its settings or the slice kubernetes have changed"
 		heartbeat = false
 	case r.mustAnswer():
-		why = "the server is ready although another node does not reach it"
+		why = "the server is ready although another node cannot reach it"
 	case r.needsHeartbeat(want, r.at):
 		why = "the server is ready although the apiserver's lease is not renewed"
 	default:
@@ -222,7 +223,7 @@ func (r *round) publishReady(want slice, alreadyReady bool) {
 func (r *round) expireDead() {
 	for _, s := range adoptionOrder(r.published) {
 		if len(r.writes) == 0 && s.ready() && r.expiredOrScheduleRecheck(s) {
-			r.withdraw(s, "its node has no heartbeat, or does not answer")
+			r.withdraw(s, "its node has no heartbeat, or does not respond")
 		}
 	}
 }
@@ -250,7 +251,7 @@ func (r *round) withdraw(old slice, why string) {
 		return s.ready() && s.Meta.Name != name && !r.expiredOrScheduleRecheck(s)
 	})
 	if len(rest) == 0 {
-		r.addProblem(LastReady, "repair an apiserver, or start the publisher beside one that works",
+		r.addProblem(LastReady, "repair an apiserver, or start the publisher next to a healthy one",
 			"the slice %s stays ready because no other one is, although %s", name, why)
 		return
 	}

@@ -51,22 +51,23 @@ func (r *round) mayDetachAndReport(defaultSlice slice) bool {
 	missing := slices.DeleteFunc(defaultSlice.readyAddresses(), func(address string) bool {
 		return slices.ContainsFunc(r.published, func(s slice) bool { return s.address() == address })
 	})
-	const flag = "give each apiserver --endpoint-reconciler-type=none, as docs/endpoints.md describes"
+	const flag = "set --endpoint-reconciler-type=none on each apiserver, " +
+		"as described in docs/endpoints.md"
 	switch {
 	case len(missing) > 0:
 		r.addProblem(Unpublished, "start a publisher there, with that --address; if the server is "+
-			"gone for good, take it out with `kubectl edit -n default endpointslice kubernetes`",
-			"zones are off, because no publisher has a slice for the apiserver at %s",
+			"permanently gone, remove it with `kubectl edit -n default endpointslice kubernetes`",
+			"zone routing is off because no publisher has a slice for the apiserver at %s",
 			strings.Join(missing, ", "))
 		return false
 	case !defaultSlice.ready():
 		return true // it was emptied, or the last apiserver that reconciled has ended
 	case r.at.Before(r.nextDetachAt):
-		r.addProblem(Reconciler, flag, "zones are off, because an apiserver still reconciles: "+
+		r.addProblem(Reconciler, flag, "zone routing is off because an apiserver still reconciles: "+
 			"it has put the slice kubernetes back into the Service")
 		return false
 	}
-	r.addProblem(Reconciler, flag, "zones are off while the slice kubernetes is in the Service")
+	r.addProblem(Reconciler, flag, "zone routing is off while the slice kubernetes is in the Service")
 	return true
 }
 

@@ -28,7 +28,7 @@ func (s Status) Gauges(report daemon.Gauge) {
 	}
 	truth := map[bool]int{true: 1}
 	for _, code := range Codes {
-		gauge("problem", "1 while there is this problem", truth[s.Has(code)],
+		gauge("problem", "1 while this problem is present", truth[s.Has(code)],
 			prometheus.Labels{"code": string(code)})
 	}
 	if !s.Read {

@@ -37,11 +37,11 @@ func (r *round) chooseAddress() (netip.Addr, bool) {
 	}
 	switch {
 	case !address.IsValid():
-		r.addProblem(WrongAddress, "give --address",
+		r.addProblem(WrongAddress, "set --address",
 			"the node %s has no InternalIP of the Service's family %s",
 			r.cfg.Node, cmp.Or(family, "(not known yet)"))
 	case family != "" && familyOf(address) != family:
-		r.addProblem(WrongAddress, "give an --address of that family",
+		r.addProblem(WrongAddress, "set an --address of that family",
 			"the Service is %s, and %v is not", family, address)
 	case r.ownSlice != nil && r.ownSlice.AddressType != familyOf(address):
 		r.addProblem(WrongAddress, "delete that slice, because its family cannot be changed",
@@ -95,8 +95,8 @@ func (r *round) ownLease() string {
 		}
 	}
 	if r.leasesRead && r.ownAnnotation(leaseAnnotation) == "" {
-		r.addProblem(NoLease, "run the publisher beside an apiserver, with its host name; "+
-			"keep the feature APIServerIdentity on",
+		r.addProblem(NoLease, "run the publisher next to an apiserver, with the same host name; "+
+			"keep the APIServerIdentity feature gate enabled",
 			"no apiserver with the host name %s has an identity lease in kube-system, "+
 				"so this node would stay published if it lost the API", cmp.Or(r.cfg.Hostname, r.cfg.Node))
 	}

@@ -28,7 +28,8 @@ func (r *round) choosePort(address netip.Addr) int {
 	if known || r.dryRun || r.alone(address) || slices.ContainsFunc(r.others(), confirms) {
 		return r.cfg.Port
 	}
-	r.addProblem(PortUnconfirmed, "let that port listen on this address, and open it in the firewall",
+	r.addProblem(PortUnconfirmed,
+		"listen on that port at this address, and open the port in the firewall",
 		"no other publisher has reached %v, so the port %d stays published", wanted, current)
 	return current
 }

@@ -52,7 +52,7 @@ func (p *prober) probe(ctx context.Context, target netip.AddrPort) probeResult {
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		p.meter.Miss()
-		s.detail = fmt.Sprintf("%s: no answer within %v", what, timeout.Round(time.Millisecond))
+		s.detail = fmt.Sprintf("%s: no response within %v", what, timeout.Round(time.Millisecond))
 	} else if err != nil {
 		s.detail = fmt.Sprintf("%s: %v", what, err)
 	}

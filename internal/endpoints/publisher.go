@@ -286,7 +286,7 @@ func (p *Publisher) apply(ctx context.Context, writes []write) error {
 		case kube.StatusCode(err) == http.StatusConflict,
 			kube.StatusCode(err) == http.StatusNotFound && w.deletes:
 			p.writes.WithLabelValues("conflict").Inc()
-			p.log.Info("not written, because another writer was first", fields...)
+			p.log.Info("write skipped because of a conflict with another writer", fields...)
 			return err
 		default:
 			p.writes.WithLabelValues("error").Inc()
@@ -319,7 +319,7 @@ func (p *Publisher) report(next Status) {
 	}
 	for _, code := range Codes {
 		if prev.Has(code) && !next.Has(code) && next.Read {
-			p.log.Info("a problem is over", zap.String("problem", string(code)))
+			p.log.Info("a problem is resolved", zap.String("problem", string(code)))
 		}
 	}
 }

@@ -224,7 +224,7 @@ func TestNoSliceWithoutTheRightToWithdrawIt(t *testing.T) {
 	f.denied = "update"
 	p := f.start(t, nil)
 	answers(t, p, "/health", 503, `"server": "ready"`)
-	answers(t, p, "/health", 503, "may not update endpointslices in default")
+	answers(t, p, "/health", 503, "is not allowed to update endpointslices in default")
 	f.with(func() { f.shows("b=b") })
 }
 

@@ -97,7 +97,7 @@ func (r *reader) readFull(ctx context.Context, v *view) (err error) {
 	case err != nil:
 		return err
 	case v.node == nil:
-		problems = append(problems, problem(NoNode, "give --node as in `kubectl get nodes`",
+		problems = append(problems, problem(NoNode, "set --node to the name shown by `kubectl get nodes`",
 			"there is no node %s", name))
 	}
 	v.legacy, err = get[kube.Endpoints](ctx, r.api, "Endpoints", legacyPath, serviceName)
@@ -152,7 +152,7 @@ func (r *reader) permissions() (problems []Problem, mayWrite bool) {
 		mayWrite = mayWrite && p.Resource != "endpointslices"
 	}
 	return []Problem{
-		problem(NoPermission, applyRBAC, "the publisher may not %s", strings.Join(names, ", ")),
+		problem(NoPermission, applyRBAC, "the publisher is not allowed to %s", strings.Join(names, ", ")),
 	}, mayWrite
 }
 

@@ -77,7 +77,7 @@ func RemoveSlices(ctx context.Context, cfg Config, p daemon.Process) (daemon.Rep
 		return nil, err
 	}
 	if cfg.Mode == daemon.Observe {
-		return nil, ui.UsageError("--remove deletes, so it does not go with --mode observe")
+		return nil, ui.UsageError("--remove deletes slices, so it cannot be combined with --mode observe")
 	}
 	deleted, err := Remove(ctx, cfg, func(text string) { fmt.Fprintln(p.Stderr, text) })
 	if err != nil && len(deleted) == 0 {
@@ -91,7 +91,7 @@ func (r RemoveReport) Err() error { return r.err }
 
 // Show implements daemon.Report.
 func (r RemoveReport) Show(out io.Writer) error {
-	text := "there is no slice of twok\n"
+	text := "there are no slices managed by twok\n"
 	if len(r.Deleted) > 0 {
 		text = ""
 	}
@@ -107,14 +107,14 @@ func Explain(err error) error {
 	switch {
 	case errors.Is(err, ErrThroughService):
 		return ui.Hint(ui.WithCode(err, ui.ExitUsage),
-			"give the local twok proxy, such as --server https://127.0.0.1:7445")
+			"use the local twok proxy, such as --server https://127.0.0.1:7445")
 	case errors.Is(err, ErrWouldBeEmpty):
 		return ui.Hint(err, "nothing was deleted; first restart the apiservers "+
 			"without --endpoint-reconciler-type=none")
 	case errors.Is(err, ErrStillPublished):
 		return ui.Hint(err, "stop twok endpoints on each node, and repeat this command")
 	case errors.As(err, new(*kube.ConfigError)):
-		return ui.Hint(ui.WithCode(err, ui.ExitUsage), "give --kubeconfig")
+		return ui.Hint(ui.WithCode(err, ui.ExitUsage), "set --kubeconfig")
 	}
 	return err
 }

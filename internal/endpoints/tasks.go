@@ -49,7 +49,7 @@ var (
 	ErrWouldBeEmpty = errors.New("no apiserver has put its address into the slice kubernetes, " +
 		"so the Service would be empty")
 	// ErrStillPublished: a slice has come back.
-	ErrStillPublished = errors.New("a publisher still runs")
+	ErrStillPublished = errors.New("a publisher is still running")
 )
 
 // reconcileTimeout is more than the 10 s in which an apiserver puts the default slice back.
@@ -99,7 +99,7 @@ func Remove(ctx context.Context, cfg Config, notify func(string)) (deleted []str
 	}
 	all, err := api.slicesInService(ctx)
 	if back := where(all, slice.managedByTwok); len(back) > 0 {
-		err = fmt.Errorf("%w: the slice %s is back", ErrStillPublished, back[0].Meta.Name)
+		err = fmt.Errorf("%w: the slice %s was recreated", ErrStillPublished, back[0].Meta.Name)
 	}
 	return deleted, err
 }
@@ -140,7 +140,8 @@ func awaitDefaultSlice(ctx context.Context, api *client, notify func(string),
 		case time.Now().After(end):
 			return nil, nil, ErrWouldBeEmpty
 		case first:
-			notify(fmt.Sprintf("waiting up to %v for an apiserver to fill the Service", reconcileTimeout))
+			notify(fmt.Sprintf("waiting up to %v for an apiserver to populate the Service",
+				reconcileTimeout))
 		}
 		if !daemon.Sleep(ctx, interval) {
 			return nil, nil, ctx.Err()

@@ -79,8 +79,9 @@ func settingsChecks(taken etcdsettings.Inherited, notFound error) (all []check.R
 	problems := taken.Problems
 	if notFound != nil {
 		problems = append(problems, etcdsettings.Problem{
-			What:   "nothing was taken from etcd: " + notFound.Error(),
-			Remedy: "run as etcd's user, give --data-dir among several, or give the URLs and certificates",
+			What: "no settings were read from etcd: " + notFound.Error(),
+			Remedy: "run as etcd's user, set --data-dir if several etcd processes are running, " +
+				"or pass the URLs and certificates",
 		})
 	}
 	for _, p := range problems {
@@ -126,7 +127,7 @@ func (r *Report) checkLocal(ctx context.Context, p *poller, obs Observation, d D
 	case err != nil:
 		r.add("client-port", check.Refused, err.Error(), d.Reason.Remedy())
 	default:
-		r.add("client-port", check.OK, p.cfg.ClientURL+" answers as the member "+obs.Self.String(), "")
+		r.add("client-port", check.OK, p.cfg.ClientURL+" responds as the member "+obs.Self.String(), "")
 	}
 	listed := slices.ContainsFunc(obs.Members, func(m Member) bool { return m.ID == obs.Self.ID })
 	voters := fmt.Sprintf("%d of %d members vote", len(d.States), len(obs.Members))
@@ -134,17 +135,18 @@ func (r *Report) checkLocal(ctx context.Context, p *poller, obs Observation, d D
 	case p.listErr != nil:
 		r.add("peer-port", check.Refused, p.listErr.Error(), NoMemberList.Remedy())
 	case obs.Self.ID != 0 && !listed:
-		r.add("peer-port", check.Refused, p.cfg.PeerURL+" is of another cluster",
+		r.add("peer-port", check.Refused, p.cfg.PeerURL+" belongs to another cluster",
 			NoMemberList.Remedy())
 	case len(d.States) < 3:
-		r.add("peer-port", check.OK, p.cfg.PeerURL+" answers", "")
+		r.add("peer-port", check.OK, p.cfg.PeerURL+" responds", "")
 		r.add("voters", check.Refused, voters, TooFewVoters.Remedy())
 	default:
-		r.add("peer-port", check.OK, p.cfg.PeerURL+" answers", "")
+		r.add("peer-port", check.OK, p.cfg.PeerURL+" responds", "")
 		r.add("voters", check.OK, voters, "")
 	}
 	if obs.Self.Leader == 0 || obs.Self.Learner {
-		r.add("permission", check.NotChecked, d.Detail, "check again when it follows as a voter")
+		r.add("permission", check.NotChecked, d.Detail,
+			"check again when this member is a voting follower")
 		return
 	}
 	switch err := p.self.mayTransfer(ctx); {
@@ -173,16 +175,16 @@ func (r *Report) checkOthers(p *poller, obs Observation, d Decision) {
 			r.add(name, check.Refused, a.clientErr.Error(), LeaderUnreached.Remedy())
 		case m.Answered && a.peerErr != nil:
 			r.add(name, check.Refused, a.peerErr.Error(),
-				"give the local member's peer certificate as --peer-cert, and open the peer ports")
+				"pass the local member's peer certificate as --peer-cert, and open the peer ports")
 		case a.clientErr != nil:
 			r.add(name, check.Warning, a.clientErr.Error(), MemberUnreached.Remedy())
 		case state.CutOff():
 			r.add(name, check.Warning, "it"+symptomTexts[state], "repair its link to the leader")
 		case a.metricsErr != nil:
 			r.add(name, check.Warning, a.metricsErr.Error(),
-				"give --metrics-port: without /metrics there is no transfer while a voter is down")
+				"set --metrics-port: without /metrics there is no transfer while a voter is down")
 		default:
-			r.add(name, check.OK, "both ports answer", "")
+			r.add(name, check.OK, "both ports respond", "")
 		}
 	}
 }

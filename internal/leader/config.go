@@ -39,7 +39,7 @@ func (c Config) complete(inherited etcdsettings.Inherited, log *zap.Logger) (Con
 		return c, ui.WithCode(err, ui.ExitUsage)
 	}
 	dialer, err := access.Dialer(func(err error) {
-		log.Warn("certificates that cannot be read again", zap.Error(err))
+		log.Warn("failed to reload the certificates", zap.Error(err))
 	})
 	c.Dialer = dialer
 	return c, err
@@ -65,11 +65,11 @@ func (c Config) Validate() error {
 		{"return-after", c.ReturnAfter, time.Second, 7 * 24 * time.Hour},
 	} {
 		if t.value < t.min || t.value > t.max {
-			errs = append(errs, fmt.Errorf("--%s is %v: give %v to %v", t.flag, t.value, t.min, t.max))
+			errs = append(errs, fmt.Errorf("--%s is %v: it must be %v to %v", t.flag, t.value, t.min, t.max))
 		}
 	}
 	if c.MetricsPort < 0 || c.MetricsPort > 65535 {
-		errs = append(errs, fmt.Errorf("--metrics-port is %d: give 0 to 65535", c.MetricsPort))
+		errs = append(errs, fmt.Errorf("--metrics-port is %d: it must be 0 to 65535", c.MetricsPort))
 	}
 	return errors.Join(errs...)
 }

@@ -166,7 +166,7 @@ func (d *Daemon) transfer(ctx context.Context, obs Observation, decision Decisio
 		log.Info("the leader had changed already")
 	default:
 		d.permitted = false
-		log.Error("the leadership transfer has failed", zap.Error(err))
+		log.Error("the leadership transfer failed", zap.Error(err))
 	}
 	d.state = d.state.AfterTransfer(decision, outcome, now, d.cfg.DecisionSettings)
 	d.metrics.transfers.WithLabelValues(string(decision.Reason), string(outcome)).Inc()

@@ -37,7 +37,7 @@ func (st Status) Gauges(report daemon.Gauge) {
 	gauge("ready", "1 while /readyz is 200", daemon.Truth(st.Ready), nil)
 	gauge("decision", "1 for the last decision", 1, prometheus.Labels{"reason": string(st.Reason)})
 	gauge("cut_off_members", "voters that are cut off from the leader", float64(st.CutOff()), nil)
-	gauge("hold_seconds", "the hold in force", st.Hold, nil)
+	gauge("hold_seconds", "the current hold time", st.Hold, nil)
 	gauge("weight", "the local member's weight", float64(st.Weight), nil)
 	for _, m := range st.Members {
 		gauge("member", "1 for each member's state, as it is seen from here", 1,

@@ -119,7 +119,7 @@ func (r *remote) pollClientPort(ctx context.Context) (a pollResult) {
 		a.Denied = etcdapi.Denied(err)
 		a.clientErr = fmt.Errorf("%s: %w", r.url, err)
 	case r.listed.ID != 0 && st.Header.MemberId != r.listed.ID: // it advertises localhost
-		a.clientErr = errors.Join(fmt.Errorf("%s leads to another member from here, %s",
+		a.clientErr = errors.Join(fmt.Errorf("%s reaches a different member from here, %s",
 			r.url, formatID(st.Header.MemberId)), r.close())
 	default:
 		a.ID = st.Header.MemberId

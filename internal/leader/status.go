@@ -121,7 +121,7 @@ func (st Status) Healthy() bool { return st.Ready && st.CutOff() == 0 }
 func (st Status) WithReload(r daemon.Reload) Status {
 	st.Reload = r
 	if why := r.Refusal(); why != "" {
-		st.Problems = append(slices.Clone(st.Problems), "the new settings are not used: "+why)
+		st.Problems = append(slices.Clone(st.Problems), "the new settings were not applied: "+why)
 	}
 	return st
 }

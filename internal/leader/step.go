@@ -91,9 +91,9 @@ func (e *evaluation) requireFollower() bool {
 	case self.Learner:
 		return e.setReason(Learner, "this member is a learner")
 	case self.Denied:
-		return e.setReason(NoAccess, "the local etcd refuses the credentials")
+		return e.setReason(NoAccess, "the local etcd rejects the credentials")
 	case !self.Answered:
-		return e.setReason(EtcdUnreached, "the local etcd does not answer")
+		return e.setReason(EtcdUnreached, "the local etcd does not respond")
 	case self.ID == 0: // a password gets no token without a leader
 		return e.setReason(Leaderless, "this member has no leader")
 	case e.States[self.ID] == "":
@@ -108,10 +108,10 @@ func (e *evaluation) requireFollower() bool {
 	case self.ID == e.Leader:
 		return e.setReason(Leading, "this member leads")
 	case leader.Denied:
-		return e.setReason(NoAccess, "the leader %s refuses the credentials", leader)
+		return e.setReason(NoAccess, "the leader %s rejects the credentials", leader)
 	case !leader.Answered:
 		e.Probe = e.States[e.Leader] == "" // the member list is old
-		return e.setReason(LeaderUnreached, "the leader %s does not answer", leader)
+		return e.setReason(LeaderUnreached, "the leader %s does not respond", leader)
 	}
 	return true
 }
@@ -133,14 +133,14 @@ func (e *evaluation) rescue(cutOff []voter) {
 	now := e.obs.Now
 	leader := e.obs.member(e.Leader)
 	if e.States[e.obs.Self.ID] != StateFollower {
-		e.setReason(Behind, "this member gets no new entries from %s", leader)
+		e.setReason(Behind, "this member receives no new entries from %s", leader)
 		return
 	}
 	candidates := slices.DeleteFunc(slices.Clone(cutOff), func(v voter) bool {
 		return now < v.cooldownUntil
 	})
 	if len(candidates) == 0 {
-		e.setReason(Cooldown, "%s, which was also so while this member was the leader",
+		e.setReason(Cooldown, "%s, which was also the case while this member was the leader",
 			symptoms(cutOff))
 		return
 	}
@@ -160,7 +160,7 @@ func (e *evaluation) rescue(cutOff []voter) {
 		return
 	}
 	if !slices.ContainsFunc(candidates, func(v voter) bool { return v.Peer == Reached }) {
-		e.setReason(MemberUnreached, "the peer port of %s does not answer", names(candidates))
+		e.setReason(MemberUnreached, "the peer port of %s does not respond", names(candidates))
 		return
 	}
 	if e.requireTurn(e.due(first)) {
@@ -195,7 +195,7 @@ func (e *evaluation) skipCatchingUp(cutOff []voter) (rest []voter) {
 		case slices.Contains(leader.Snapshots, v.ID):
 			e.setReason(CatchingUp, "%s is sending a snapshot to %s", leader, v)
 		case v.catchesUpWith(leader):
-			e.setReason(CatchingUp, "%s does not serve yet, but %s has a link to it", v, leader)
+			e.setReason(CatchingUp, "%s is not serving yet, but %s has a link to it", v, leader)
 		default:
 			rest = append(rest, v)
 		}
@@ -209,7 +209,7 @@ func (e *evaluation) transferByWeight() {
 	self := e.obs.member(e.obs.Self.ID)
 	others := e.votersWhere(func(v voter) bool { return !v.state.hasLeader() })
 	if len(others) > 0 {
-		e.setReason(MemberUnreached, "it cannot be seen whether %s follows %s", names(others), leader)
+		e.setReason(MemberUnreached, "cannot determine whether %s follows %s", names(others), leader)
 		return
 	}
 	if e.settings.Weight <= leader.Weight {
@@ -237,7 +237,7 @@ func (e *evaluation) transferByWeight() {
 func (e *evaluation) requireSafeToLead() bool {
 	withLeader := e.votersWhere(func(v voter) bool { return v.state.hasLeader() })
 	if len(withLeader) <= len(e.voters)/2 {
-		return e.setReason(NoQuorum, "only %s of %d voters are seen to have the leader",
+		return e.setReason(NoQuorum, "only %s of %d voters are known to follow the leader",
 			names(withLeader), len(e.voters))
 	}
 	if e.obs.Self.Commit < e.expectedCommit {
@@ -250,7 +250,7 @@ func (e *evaluation) requireSafeToLead() bool {
 		case v.Peer == NotAsked:
 			return e.awaitEvidence()
 		case v.state.hasLeader():
-			return e.setReason(MemberUnreached, "the peer port of %s does not answer", v)
+			return e.setReason(MemberUnreached, "the peer port of %s does not respond", v)
 		case !e.requireDown(v, withLeader):
 			return false
 		}
@@ -268,10 +268,10 @@ func (e *evaluation) requireDown(v voter, withLeader []voter) bool {
 		case o.Answered && o.Metrics == NotAsked:
 			return e.awaitEvidence()
 		case o.Metrics != Reached:
-			return e.setReason(MemberUnreached, "%s is not reached from here, and the metrics of %s, "+
+			return e.setReason(MemberUnreached, "%s is unreachable from here, and the metrics of %s, "+
 				"which would show whether it is down, cannot be read", v, o)
 		case slices.Contains(o.Links, v.ID):
-			return e.setReason(MemberUnreached, "%s is not reached from here, but from %s", v, o)
+			return e.setReason(MemberUnreached, "%s is unreachable from here, but reachable from %s", v, o)
 		}
 	}
 	return true
@@ -291,7 +291,7 @@ func (e *evaluation) requireTurn(due time.Duration) bool {
 	gap := e.settings.Interval + max(2*minPollInterval, 7*e.obs.RoundTrip)
 	turn := due + time.Duration(len(ahead))*gap
 	return e.requireDue(turn, OthersFirst, names(ahead)+" may ask first") &&
-		e.requireDue(e.retryAt, TransferFailed, "the last transfer has failed")
+		e.requireDue(e.retryAt, TransferFailed, "the last transfer failed")
 }
 
 // requireDue passes if a time has come. If not, the next poll is at that time at the latest.
@@ -319,8 +319,8 @@ func names(vs []voter) string {
 
 var symptomTexts = map[MemberState]string{
 	StateNoLeader: " has no leader",
-	StateMute:     " answers at its peer port only",
-	StateStalled:  " gets no entries",
+	StateMute:     " responds only on its peer port",
+	StateStalled:  " receives no entries",
 }
 
 func symptoms(vs []voter) string {

@@ -98,8 +98,8 @@ func Check(ctx context.Context, cfg Config, listen netip.AddrPort) Report {
 	c.Warnings = append([]Warning{}, expiryWarnings(c.id, time.Now())...)
 	c.Warnings = append(c.Warnings, upstreamWarnings(c.Servers)...)
 	if c.Current != "" && c.clusters.mayBeNew(c.states, d.listed()) {
-		c.Warnings = append(c.Warnings, Warning{OtherCluster, "only a minority answers, " +
-			"and its cluster may be a new one: a proxy that has seen the others may send nobody there"})
+		c.Warnings = append(c.Warnings, Warning{OtherCluster, "only a minority responds, " +
+			"and its cluster may be a new one: a proxy that has seen the others may not send clients there"})
 	}
 	c.OK = len(c.Problems) == 0
 	return c.Report
@@ -140,7 +140,7 @@ func (c *checker) evaluateGiven(spec UpstreamSpec, s *source) {
 		foreign = foreign || st.State == Foreign
 	}
 	if foreign {
-		c.problem(fmt.Errorf("the server %s is of another cluster", spec))
+		c.problem(fmt.Errorf("the server %s belongs to another cluster", spec))
 	} else if !ready {
 		c.problem(fmt.Errorf("the server %s is not ready", spec))
 	}

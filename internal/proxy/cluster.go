@@ -171,17 +171,18 @@ func (c activeCluster) effectiveState(s upstreamState, starting bool) upstreamSt
 
 func (c activeCluster) explain(p clusterInfo) string {
 	if p.cluster != c.cluster && p.newlyFounded {
-		return fmt.Sprintf("it is of the cluster %s, which has begun on an empty disk or from a "+
-			"snapshot with hardly a write, and the cluster in use is %s", p.cluster, c.cluster)
+		return fmt.Sprintf("it belongs to the cluster %s, which was started from an empty disk or from "+
+			"a snapshot with almost no writes, and the cluster in use is %s", p.cluster, c.cluster)
 	}
 	if p.cluster != c.cluster {
-		return fmt.Sprintf("it is of the cluster %s, and the cluster in use is %s", p.cluster, c.cluster)
+		return fmt.Sprintf("it belongs to the cluster %s, and the cluster in use is %s", p.cluster,
+			c.cluster)
 	}
 	if p.revision >= c.revision {
-		return "a majority of the servers has other data under the same cluster ID"
+		return "a majority of the servers has different data under the same cluster ID"
 	}
-	return "its revision is below that of the cluster in use: it has begun anew on an empty disk, " +
-		"or from a backup"
+	return "its revision is below that of the cluster in use: " +
+		"it was restarted from an empty disk or from a backup"
 }
 
 // clusters tracks the active cluster. The proxy and Check share it.

@@ -63,7 +63,8 @@ func (p *prober) readObject(ctx context.Context, req probeRequest, result *probe
 			r.found = a.status == http.StatusOK
 		case a.status >= http.StatusInternalServerError:
 			result.state = Failing
-			result.detail = fmt.Sprintf("a read from its etcd is %d %s", a.status, http.StatusText(a.status))
+			result.detail = fmt.Sprintf("a read from its etcd returned %d %s", a.status,
+				http.StatusText(a.status))
 			return
 		case a.status == http.StatusUnauthorized, a.status == http.StatusForbidden:
 			r.refusedFor = req.id

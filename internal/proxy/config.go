@@ -70,15 +70,15 @@ func Defaults() Config {
 func (c Config) Validate() error {
 	switch {
 	case len(c.Servers) == 0:
-		return errors.New("--servers names no server: give a list such as a:6443,b:6443")
+		return errors.New("--servers is empty: pass a list such as a:6443,b:6443")
 	case c.Kind != Auto && c.Kind != APIServer && c.Kind != Etcd:
 		return fmt.Errorf("--kind is %q: it must be auto, apiserver or etcd", c.Kind)
 	case c.Key != "" && c.Cert == "":
 		return errors.New("--key needs --cert")
 	case c.Discover && c.assumedKind() == Etcd:
-		return errors.New("--discover finds apiservers, and these servers are etcd members")
+		return errors.New("--discover finds apiservers, but these servers are etcd members")
 	case c.Discover && (c.Cert == "" || c.CA == ""):
-		return errors.New("--discover needs --cert and --ca: a kubelet's files will do")
+		return errors.New("--discover needs --cert and --ca: a kubelet's files are sufficient")
 	case c.Interval < 2*answerMargin:
 		return fmt.Errorf("--interval is %v: it must be %v or more", c.Interval, 2*answerMargin)
 	case c.StuckAfter < 2*suspectAfter || c.StuckAfter >= probeTimeout:

@@ -39,7 +39,7 @@ type identity struct {
 }
 
 // errNoAuthority fails a probe, because --ca must not be given up silently.
-var errNoAuthority = errors.New("the file of --ca cannot be read yet")
+var errNoAuthority = errors.New("the --ca file cannot be read yet")
 
 // load returns what can be read now, and an error for the files that never could be.
 func (c *credentials) load() (identity, error) {
@@ -70,7 +70,7 @@ func (c *credentials) load() (identity, error) {
 	err := errors.Join(certErr, caErr)
 	if err != nil && err.Error() != c.lastError {
 		c.lastError = err.Error()
-		c.onError(fmt.Errorf("%w; it is tried again at each probe", err))
+		c.onError(fmt.Errorf("%w; retrying at each probe", err))
 	}
 	return id, err
 }

@@ -22,7 +22,7 @@ func (c *Config) complete() (*net.TCPAddr, error) {
 	if c.Name == "" {
 		name, err := os.Hostname()
 		if err != nil {
-			return nil, ui.Hint(err, "give --name")
+			return nil, ui.Hint(err, "set --name")
 		}
 		c.Name = name
 	}
@@ -44,7 +44,7 @@ func Listen(cfg Config, p daemon.Process) (*Proxy, error) {
 	}
 	l, err := net.ListenTCP("tcp", address)
 	if err != nil {
-		return nil, ui.Hint(err, "--listen is HOST:PORT with an address of this machine")
+		return nil, ui.Hint(err, "--listen must be HOST:PORT with an address of this machine")
 	}
 	proxy, err := New(cfg, l, p.Log)
 	if err != nil {

@@ -56,7 +56,7 @@ func resolve(ctx context.Context, find lookup, spec UpstreamSpec, listen netip.A
 		ips, err := find(ctx, "ip", host)
 		var dns *net.DNSError
 		if errors.As(err, &dns) {
-			err = fmt.Errorf("the name %s is not resolved: %s", host, dns.Err)
+			err = fmt.Errorf("the name %s cannot be resolved: %s", host, dns.Err)
 		}
 		return ips, err
 	}
@@ -95,7 +95,8 @@ func discover(ctx context.Context, u upstream, id identity, listen netip.AddrPor
 	switch {
 	case err != nil:
 	case a.status == http.StatusUnauthorized || a.status == http.StatusForbidden:
-		err = fmt.Errorf("status %d: --cert must name a user who may get it, such as a kubelet", a.status)
+		err = fmt.Errorf("status %d: --cert must identify a user who is allowed to get it, "+
+			"such as a kubelet", a.status)
 	case a.status != http.StatusOK:
 		err = fmt.Errorf("status %d", a.status)
 	default:

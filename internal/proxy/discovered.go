@@ -101,8 +101,8 @@ func storeDiscovered(path string, upstreams []upstream) error {
 		})
 	}
 	if err != nil {
-		return fmt.Errorf("the discovered servers will not outlast a restart: %w; "+
-			"let the proxy write --state-dir", err)
+		return fmt.Errorf("the discovered servers will not survive a restart: %w; "+
+			"make --state-dir writable for the proxy", err)
 	}
 	return nil
 }

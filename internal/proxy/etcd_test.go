@@ -143,7 +143,7 @@ func TestMemberThatFoundsAClusterGetsNoClients(t *testing.T) {
 					}
 				}
 				r := Check(t.Context(), c.config(), running.listen)
-				if r.OK || !slices.Contains(r.Problems, "the server "+c.addr(0)+" is of another cluster") {
+				if r.OK || !slices.Contains(r.Problems, "the server "+c.addr(0)+" belongs to another cluster") {
 					t.Errorf("check: %+v", r)
 				}
 			})

@@ -39,15 +39,15 @@ func explainReadyz(a response, id identity, at HostPort) (HealthState, string) {
 	case a.status == http.StatusOK:
 		return Ready, ""
 	case a.status == http.StatusUnauthorized && id.cert == nil:
-		return Denied, status + ": the server wants a client certificate; give one with --cert"
+		return Denied, status + ": the server requires a client certificate; pass one with --cert"
 	case a.status == http.StatusUnauthorized:
-		return Denied, status + ": the server does not accept the certificate of --cert; " +
+		return Denied, status + ": the server does not accept the certificate in --cert; " +
 			"it may have expired, or be from another CA"
 	case a.status == http.StatusForbidden:
-		return Denied, status + ": this user may not read /readyz; " +
+		return Denied, status + ": this user is not allowed to read /readyz; " +
 			"the ClusterRole system:public-info-viewer allows it"
 	case a.status == http.StatusNotFound:
-		return Wrong, status + ": etcd has it since 3.5.11, on its client port; " +
+		return Wrong, status + ": etcd serves it since 3.5.11, on its client port; " +
 			"with --listen-client-http-urls write the server as URL=HTTP-URL"
 	case a.status == http.StatusBadRequest && !at.TLS && strings.Contains(string(a.body), "HTTPS"):
 		return Wrong, otherProtocol(at)
@@ -79,13 +79,13 @@ func explainError(err error, id identity) (HealthState, string) {
 	case errors.As(err, &verify):
 		return Denied, fmt.Sprintf("%v; check --ca and --server-name", verify.Err)
 	case isAlert(err) && id.cert == nil:
-		return Denied, fmt.Sprintf("the server says %q; give a client certificate with --cert", op.Err)
+		return Denied, fmt.Sprintf("the server reports %q; pass a client certificate with --cert", op.Err)
 	case isAlert(err):
-		return Denied, fmt.Sprintf("the server says %q; check the certificate of --cert", op.Err)
+		return Denied, fmt.Sprintf("the server reports %q; check the certificate in --cert", op.Err)
 	case isOp:
 		err = op.Err // without the local port, which differs each time
 	}
-	return Failing, fmt.Sprintf("no answer to /readyz: %.200v", err.Error())
+	return Failing, fmt.Sprintf("no response to /readyz: %.200v", err.Error())
 }
 
 // fail records the error of a request. The result has no state if the probe's time has run out.

@@ -33,9 +33,9 @@ const (
 
 var refusals = map[refusal]string{
 	tooMany:       "there are too many connections; raise --max-connections and the open-file limit",
-	tooManyHeld:   "too many clients wait for a ready server; raise --max-held",
+	tooManyHeld:   "too many clients are waiting for a ready server; raise --max-held",
 	noDescriptors: "there are no file descriptors left; raise the open-file limit",
-	noUpstream:    "no server can take it",
+	noUpstream:    "no server can accept it",
 }
 
 // route is the forwarder's part of a plan. It is replaced as a whole.
@@ -142,7 +142,7 @@ func (f *forwarder) count(why refusal) {
 	}
 	f.mu.Unlock()
 	if due {
-		f.log.Warn("a client is refused: "+refusals[why], zap.String("reason", string(why)))
+		f.log.Warn("a client was refused: "+refusals[why], zap.String("reason", string(why)))
 	}
 }
 

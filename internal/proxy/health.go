@@ -149,7 +149,7 @@ func observe(h health, r probeResult, kind Kind, t Timing) health {
 	switch {
 	case state == "" && h.machineSilent(r, t):
 		state = Unreachable
-		detail = "its machine does not answer: it is down, or the network is partitioned"
+		detail = "its machine does not respond: it is down, or the network is partitioned"
 	case state == "":
 		state, detail = h.stateWhileHanging(r, waited, limit, stuckAfter)
 		if state == "" {
@@ -213,14 +213,14 @@ func (h health) stateWhileHanging(r probeResult, waited, limit, stuckAfter time.
 		r.waited >= max(noAnswerTimeout, stuckAfter, h.loadTimeout)
 	switch {
 	case r.livezAnswered && limit < probeTimeout && waited >= limit && r.waited >= stuckAfter:
-		return Stuck, "/readyz hangs while /livez answers: its etcd has no quorum"
+		return Stuck, "/readyz hangs while /livez responds: its etcd has no quorum"
 	case !noAnswer && !r.final && (waited < probeTimeout || !h.state.usable()):
 		if h.state.usable() && r.waited >= stuckAfter {
 			return Slow, "/readyz and /livez are both slow"
 		}
 		return "", ""
 	case h.state.usable() || h.state == Overloaded:
-		return Overloaded, "it accepts connections, and is too slow to answer /readyz"
+		return Overloaded, "it accepts connections, but is too slow to answer /readyz"
 	}
-	return Failing, "it accepts connections, and does not answer /readyz"
+	return Failing, "it accepts connections, but does not respond to /readyz"
 }

@@ -31,9 +31,10 @@ func newMetrics() *metrics {
 	}
 	m := &metrics{
 		toUpstream: count("server"), toClient: count("client"),
-		accepted: prometheus.NewCounter(opts("forwarded_total", "clients that got a server")),
+		accepted: prometheus.NewCounter(opts("forwarded_total",
+			"clients that were forwarded to a server")),
 		switches: prometheus.NewCounter(opts("switches_total", "changes of the server in use")),
-		refused:  byReason("refused_total", "clients that got no server"),
+		refused:  byReason("refused_total", "clients that were refused"),
 		closed:   byReason("closed_total", "connections that were closed to move their clients"),
 		probes: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "twok_proxy_probe_duration_seconds", Help: "how long /readyz took",
@@ -56,12 +57,13 @@ func (st Status) Gauges(report daemon.Gauge) {
 		report("twok_proxy_"+name, help, value, labels)
 	}
 	gauge("ready", "1 while new clients go to a ready server", daemon.Truth(st.Ready), nil)
-	gauge("connections", "clients, with those that wait", float64(st.Connections), nil)
-	gauge("max_connections", "the limit in force", float64(st.MaxConnections), nil)
-	gauge("held", "clients that wait for a ready server", float64(st.Held), nil)
+	gauge("connections", "client connections, including those that are waiting",
+		float64(st.Connections), nil)
+	gauge("max_connections", "the effective connection limit", float64(st.MaxConnections), nil)
+	gauge("held", "clients that are waiting for a ready server", float64(st.Held), nil)
 	for _, code := range warningCodes {
 		applies := slices.ContainsFunc(st.Warnings, func(w Warning) bool { return w.Code == code })
-		gauge("warning", "1 while there is this warning", daemon.Truth(applies),
+		gauge("warning", "1 while this warning is active", daemon.Truth(applies),
 			prometheus.Labels{"code": string(code)})
 	}
 	for _, s := range st.Servers {

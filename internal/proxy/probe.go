@@ -146,7 +146,7 @@ func (p *prober) check(ctx context.Context, req probeRequest) (r probeResult) {
 	r.inconclusive = r.state == Denied || r.state == Wrong ||
 		r.state == Refused && p.acceptsClients(ctx)
 	if r.state == Refused && p.ready.addr != p.etcd.addr {
-		r.detail += " of the probes, " + p.ready.addr
+		r.detail += " used for probes, " + p.ready.addr
 	}
 	r.kind = p.kind
 	r.distance = p.ready.distance

@@ -221,7 +221,7 @@ func (p *Proxy) selectCluster(now time.Time) {
 	p.awaitsExistingCluster = p.plan.current == "" && now.Sub(p.started) < restoreAfter &&
 		p.clusters.mayBeNew(all, listed)
 	if clusterChanged {
-		p.log.Warn("another cluster is in use from now on",
+		p.log.Warn("switched to another cluster",
 			zap.String("from", before), zap.String("to", p.clusters.cluster))
 	}
 	for _, s := range all {
@@ -398,7 +398,7 @@ func (p *Proxy) failBack(now time.Time) {
 			closed := p.forward.closeQuiet(addr, quietEnough(now.Sub(p.failbackSince)))
 			if closed {
 				p.metrics.closed.WithLabelValues("home").Inc()
-				p.log.Info("closed a quiet connection, so that its client moves",
+				p.log.Info("closed an idle connection, so that its client moves",
 					zap.String("from", addr), zap.String("to", p.plan.current))
 				break
 			}

@@ -318,14 +318,14 @@ func TestCheckNamesTheCause(t *testing.T) {
 		plain.URL:                          "true ready",
 		with(endless(200)):                 "true ready",
 		with(endless(500)):                 "false failing /readyz is 500",
-		with(answers(404, "")):             "false wrong /readyz is 404 Not Found: etcd has it since",
+		with(answers(404, "")):             "false wrong /readyz is 404 Not Found: etcd serves it since",
 		with(takes(time.Hour)):             "false stuck",
 		plain.addr():                       "false wrong the port speaks plain HTTP, not TLS; write it as " + plain.URL,
 		"http://" + secure.addr():          "false wrong the port speaks TLS",
 		plain.URL + "," + secure.URL:       "false wrong it is an apiserver, and another server is an etcd",
 		listen.String():                    "false wrong it is this proxy itself",
 		fmt.Sprint("127.0.0.1:", ports[1]): "false refused",
-		newFake(t, Etcd, serving(ca, tls.RequireAndVerifyClientCert)).URL: "false denied the server says",
+		newFake(t, Etcd, serving(ca, tls.RequireAndVerifyClientCert)).URL: "false denied the server reports",
 	} {
 		r := Check(t.Context(), configOf(t, list), listen)
 		last := r.Servers[len(r.Servers)-1]

@@ -107,9 +107,9 @@ func parseHostPort(text string) (HostPort, error) {
 	case err != nil || u.Hostname() == "":
 		return HostPort{}, errors.New("write HOST:PORT, [IPv6]:PORT or http://HOST:PORT")
 	case u.Scheme != "http" && u.Scheme != "https":
-		return HostPort{}, errors.New("a URL begins with http:// or https://")
+		return HostPort{}, errors.New("a URL must begin with http:// or https://")
 	case strings.Trim(u.Path, "/") != "" || u.RawQuery != "":
-		return HostPort{}, errors.New("leave out what follows the port")
+		return HostPort{}, errors.New("remove everything after the port")
 	case strings.Contains(u.Hostname(), ":") && !strings.HasPrefix(u.Host, "["):
 		return HostPort{}, errors.New("write an IPv6 address as [ADDRESS]:PORT")
 	}
@@ -140,7 +140,7 @@ func ListenAddress(text string) (*net.TCPAddr, error) {
 
 // ErrSelf is wrapped by the error for an upstream that is the proxy's own listener.
 var ErrSelf = errors.New("it is this proxy itself: list the real servers, " +
-	"or give --listen another port")
+	"or set --listen to another port")
 
 // isSelf says whether a connection to addr would arrive at listen.
 func isSelf(addr, listen netip.AddrPort) bool {

@@ -22,7 +22,7 @@ func TestParseUpstreams(t *testing.T) {
 		":6443":                                  "write HOST:PORT",
 		"fd00::1:6443":                           "IPv6",
 		"unix://a:1":                             "http:// or https://",
-		"http://a:1/readyz":                      "what follows the port",
+		"http://a:1/readyz":                      "everything after the port",
 		"a:1=":                                   "write HOST:PORT",
 		"a:1,http://a:1":                         "listed twice",
 		"https://root:secret@a:1":                "a user or a password",

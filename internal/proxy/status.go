@@ -87,7 +87,7 @@ func (p *Proxy) Status() Status {
 // Live fails if the loop does not turn, which it does each second whatever the upstreams do.
 func (p *Proxy) Live() error {
 	if age := time.Since(p.status.Load().at); age > 30*time.Second {
-		return fmt.Errorf("the proxy has decided nothing for %v", age.Round(time.Second))
+		return fmt.Errorf("the proxy has made no decision for %v", age.Round(time.Second))
 	}
 	return nil
 }

@@ -246,7 +246,7 @@ func TestExpiryWarning(t *testing.T) {
 		{365 * day, 13 * day, "expires at"},
 		{day, 2 * time.Hour, ""},
 		{day, time.Hour, "expires at"},
-		{day, -time.Second, "has expired at"},
+		{day, -time.Second, "expired at"},
 	} {
 		leaf := &x509.Certificate{NotBefore: at(c.left - c.life), NotAfter: at(c.left)}
 		got := expiryWarnings(identity{cert: &tls.Certificate{Leaf: leaf}}, epoch)

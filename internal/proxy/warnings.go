@@ -41,9 +41,9 @@ func expiryWarnings(id identity, now time.Time) []Warning {
 	}
 	verb := "expires"
 	if now.After(c.NotAfter) {
-		verb = "has expired"
+		verb = "expired"
 	}
-	return []Warning{{CertificateExpiry, fmt.Sprintf("the certificate of --cert %s at %s: renew it, "+
+	return []Warning{{CertificateExpiry, fmt.Sprintf("the certificate in --cert %s at %s: renew it, "+
 		"because without probes clients do not leave a server that has no quorum",
 		verb, c.NotAfter.UTC().Format(time.RFC3339))}}
 }
@@ -53,7 +53,7 @@ func upstreamWarnings(states []UpstreamStatus) (all []Warning) {
 	for _, s := range states {
 		if s.State == Foreign {
 			all = append(all, Warning{OtherCluster, fmt.Sprintf("%s gets no clients: %s; "+
-				"let it join the cluster in use; if it is the right one, list only its cluster in --servers",
+				"join it to the cluster in use; if it is the right one, list only its cluster in --servers",
 				s.Address, s.Detail)})
 		}
 	}
@@ -64,7 +64,7 @@ func upstreamWarnings(states []UpstreamStatus) (all []Warning) {
 	}
 	if ready(true) && !ready(false) {
 		all = append(all, Warning{NoGivenUpstream, "only discovered servers are ready: " +
-			"if those of --servers are gone for good, put the present ones there"})
+			"if those in --servers are permanently gone, list the current ones there"})
 	}
 	return all
 }

@@ -55,7 +55,7 @@ func (p *Proxy) startLookups(ctx context.Context, now time.Time) {
 			zap.Stringer("server", t))
 	}
 	if p.cfg.Discover && p.plan.ready {
-		start(p.directory.discovery, "servers are not discovered", p.discovery(ctx))
+		start(p.directory.discovery, "server discovery failed", p.discovery(ctx))
 	}
 }
 
