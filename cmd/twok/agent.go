@@ -39,45 +39,47 @@ func agentCommand() *cli.Command {
 			"checks: [{name, state, detail, remedy}]}",
 	}.Bind(&cli.Command{
 		Name:      agentName,
-		Usage:     "run beside one member of a pair, and take over when the other one is lost",
+		Usage:     "run next to one member of a pair, and take over when the other is unavailable",
 		ArgsUsage: "[-- etcd FLAGS...]",
-		Description: `Run one agent beside each of the two etcd members, both with the same --arbiter.
+		Description: `Run one agent next to each of the two etcd members, with the same --arbiter:
 
    twok agent --arbiter https://arbiter.example:7379/my-pair
 
-The data directory, both URLs, the certificates and the election timeout are taken from etcd's
-flags, variables or configuration file, unless they are given. The log and --check show them.
+Unless you set them, the data directory, the client and peer URLs, the certificates and the
+election timeout are read from etcd's flags, environment or configuration file. The log and
+--check show the values in use.
 
-In signal mode, systemd or a kubelet runs etcd, and restarts it when the agent has stopped it. etcd
-keeps running when the agent exits. The agent finds etcd by its open file member/snap/db, so it
-needs etcd's PID namespace or the host's, and etcd's user or CAP_SYS_PTRACE. In supervise mode,
-with "-- etcd FLAGS...", the agent starts and stops etcd itself.
+In signal mode, systemd or a kubelet runs etcd, and restarts it after the agent has stopped it.
+etcd keeps running when the agent exits. The agent finds etcd by its open file member/snap/db, so
+it must run in etcd's or the host's PID namespace, and as etcd's user or with CAP_SYS_PTRACE. In
+supervise mode, selected with "-- etcd FLAGS...", the agent starts and stops etcd itself.
 
-The agent never stops the etcd of a healthy pair. On --health-listen, /health is 200 while the
-member is armed or is the survivor, and reports no lost writes; otherwise it is 503. /readyz is 200
-while the member serves linearizable requests, and /livez while the agent works.
-/metrics is for Prometheus.
+The agent never stops etcd while the pair is healthy. On --health-listen, /health returns 200 if
+the member is armed or is the survivor, and reports no lost writes; otherwise it returns 503.
+/readyz returns 200 while the member serves linearizable requests, and /livez while the agent is
+working. /metrics serves Prometheus metrics.
 
 A takeover restarts etcd, which takes seconds with a large database or under a kubelet. With
---takeover live the same process leads alone, and is restarted only if that way fails.
+--takeover live, the running etcd process takes over, and is restarted only if that fails.
 
-With --on-stop hand-over a supervised member that is stopped lets the other member take over
-first, so writes continue, and it rejoins at its next start. In signal mode "twok hand-over" does
-that.
+With --on-stop hand-over, a supervised member lets the other member take over before it stops, so
+writes continue. It rejoins at its next start. In signal mode, use "twok hand-over" instead.
 
-With --mode observe the agent only polls, and logs what it would do. With --config-dir
-settings are read from files, and again when they change; etcd keeps running:
+With --mode observe, the agent only polls, and logs what it would do. With --config-dir, it reads
+its settings from files, and reloads them on a change without restarting etcd:
 
    twok agent --config-dir /etc/twok/settings     # files mode, claim-after, arbiter, ...
 
-With --check it runs every check once, prints each problem with its remedy, and exits. That is safe
-beside a running agent and etcd: it stops nothing, and writes only the probe's scratch key and, for
-a moment, scratch directories in the data directory.
+With --check, the agent runs every check once, prints each problem with its fix, and exits. This
+is safe while an agent and etcd are running: it stops nothing, and writes only the probe's
+scratch key and temporary directories in the data directory.
 
-Each flag but --check may also come from the environment, as TWOK_ and its name.
+Every flag except --check can also be set as an environment variable with the prefix TWOK_.
 
-Exit codes: 0 stopped by SIGTERM or SIGINT, 1 failed, 2 wrong usage; with --check 0 no
-check refuses (there may be warnings), 1 refused or failed, 2 wrong usage.`,
+Exit codes:
+0   stopped by SIGTERM or SIGINT; with --check, no check failed (there may be warnings)
+1   any other error; with --check, a check failed
+2   usage error`,
 	})
 }
 
@@ -88,8 +90,8 @@ func agentSettings(c *agent.Config) setting.Set {
 		setting.Text(&c.ArbiterName, "arbiter", "the arbiter's `URL`").
 			Normalize(stores.Normalize).Required(),
 	}, c.Given.Settings(
-		"the local etcd's client port; by default, where etcd listens",
-		"the local etcd's peer port, likewise",
+		"client URL of the local etcd; by default, the address that etcd listens on",
+		"peer URL of the local etcd; by default, the address that etcd listens on",
 	), setting.Set{
 		setting.Duration(&c.ClaimAfter, "claim-after",
 			"`TIME` that the former leader waits for the other member before it takes over").Positive(),
@@ -97,40 +99,41 @@ func agentSettings(c *agent.Config) setting.Set {
 			"if the minor versions of etcd differ, the newer member waits").
 			Default("500ms, or less with a short claim-after").Positive(),
 		setting.Duration(&c.Given.Election, "election-timeout", "etcd's election timeout").
-			Default("as etcd's flags say, else 1s").Positive(),
-		setting.Duration(&c.Tick, "tick", "time between two polls of etcd").
+			Default("from etcd's flags, otherwise 1s").Positive(),
+		setting.Duration(&c.Tick, "tick", "interval between polls of etcd").
 			Default("claim-after/100, 10ms to 100ms").Positive(),
 		setting.Duration(&c.RecordIdle, "record-interval",
-			"time between two reads of the record while the pair is whole").Positive(),
+			"interval between reads of the record while the pair is whole").Positive(),
 		setting.Duration(&c.TokenInterval, "token-interval",
-			"time between two writes of the pair token while clients "+
-				"write; a sixth of it if the WAL got two new segments").Positive(),
+			"interval between writes of the pair token while clients are writing; "+
+				"a sixth of it once the WAL has two new segments").Positive(),
 		setting.Duration(&c.MinRun, "min-run",
-			"etcd runs at least this long between two stops of a claim").Positive(),
+			"minimum time that etcd runs before it is stopped again for a claim").Positive(),
 		holdDownSetting(&c.HoldDown),
 		setting.Int(&c.Weight, "weight",
-			"`NUMBER`: the member with the higher one leads, and so survives a partition"),
+			"leadership priority: the member with the higher `NUMBER` leads, "+
+				"and therefore survives a partition"),
 		setting.Duration(&c.ReturnAfter, "return-after",
-			"`TIME` that the pair is whole before a transfer to the higher weight").Positive(),
+			"`TIME` that the pair must be whole before leadership moves to the higher weight").Positive(),
 		setting.Switch(&c.Live, "takeover",
-			"restart, or live: etcd keeps running in a takeover, and its clients stay connected",
+			"takeover method: restart, or live (etcd keeps running and clients stay connected)",
 			"restart", "live"),
 		setting.Switch(&c.HandOver, "on-stop",
-			"stop, or hand-over: before a supervised etcd stops, the other member takes over",
+			"when a supervised etcd is stopped: stop, or hand-over (the other member takes over first)",
 			"stop", "hand-over"),
 		setting.Switch(&c.StopOnLoss, "on-loss",
-			"serve, or stop: after the other member took over, etcd is stopped until it rejoins",
+			"after the other member takes over: serve, or stop (keep etcd stopped until it rejoins)",
 			"serve", "stop"),
-		setting.Bool(&c.AnnouncedStarts, "announced-starts", "etcd's unit runs twok announce-start, "+
-			"so the agent leaves the files of a stopped etcd alone until then"),
+		setting.Bool(&c.AnnouncedStarts, "announced-starts", "set if etcd's unit runs twok "+
+			"announce-start; the agent then waits for it before touching a stopped etcd's files"),
 		setting.Text(&c.ContainerRuntime, "container-runtime-endpoint",
-			"`SOCKET` of the runtime of etcd's static pod, at which the agent ends the kubelet's back-off").
+			"container runtime `SOCKET`, used to end the kubelet's restart back-off for etcd's static pod").
 			Default("none").AtStart(),
 		setting.OptionalText(&c.PrivateVariables, "private-variables",
-			"`NAMES` of variables that a supervised etcd does not get, with commas; "+
-				"* at the end matches any text, and TWOK_* always counts").Default("TWOK_*").AtStart(),
+			"comma-separated `NAMES` of environment variables to hide from a supervised etcd; "+
+				"a trailing * is a wildcard, and TWOK_* is always hidden").Default("TWOK_*").AtStart(),
 		daemon.ModeSetting(&c.Mode),
-		setting.Text(&c.TraceFile, "trace", "append each decision to `FILE`, a JSON object a line").
+		setting.Text(&c.TraceFile, "trace", "append each decision to `FILE`, one JSON object per line").
 			AtStart(),
 	})
 }
@@ -148,8 +151,9 @@ func holdDownSetting(p *time.Duration) *setting.Setting {
 		return d, err
 	}
 	format := func(d time.Duration) string { return max(d, 0).String() }
-	return setting.Parsed(p, "hold-down", "wait before promotion at the fourth loss within ten "+
-		"minutes, doubling with each; 0: none", parse, format).Default(p.String())
+	return setting.Parsed(p, "hold-down", "delay before promoting a member that was lost four times "+
+		"in ten minutes; doubles with each further loss; "+
+		"0 disables it", parse, format).Default(p.String())
 }
 
 func agentCheck(ctx context.Context, cfg agent.Config, p daemon.Process) (daemon.Report, error) {

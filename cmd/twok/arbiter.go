@@ -33,7 +33,7 @@ const (
 func arbiterCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "arbiter",
-		Usage: "serve or inspect the record that decides who survives",
+		Usage: "run an arbiter, or manage the record that decides which member survives",
 		Description: "The record is one value in a store with an atomic compare-and-swap, " +
 			"named by a URL:\n" +
 			"http[s]://HOST[:PORT]/NAME\n" +
@@ -92,7 +92,7 @@ func readRecord(ctx context.Context, r arbiter.Register) (storedRecord, error) {
 
 // arbiterError gives an error of a register or of Decode its exit code and hint.
 func arbiterError(err error) error {
-	const findWriter = "nothing overwrites it; find out who wrote it, and check the URL"
+	const findWriter = "twok does not overwrite this value; find out what wrote it, and check the URL"
 	for _, c := range []struct {
 		is   error
 		code int
@@ -117,14 +117,14 @@ func arbiterError(err error) error {
 			"check the credentials (see `twok arbiter --help`) and the store's access rules")
 	case arbiter.ErrUnavailable:
 		return ui.Hint(ui.WithCode(err, exitUnavailable),
-			"check that the arbiter runs and that this machine reaches it; "+failover.JoinAnew)
+			"check that the arbiter runs and is reachable from this machine; "+failover.JoinAnew)
 	case arbiter.ErrMisconfigured:
 		return ui.Hint(ui.WithCode(err, exitMisconfigured),
-			"check the URL and the store's settings; docs/arbiters shows those of each store; "+
+			"check the URL and the store's settings; see docs/arbiters for each store; "+
 				failover.JoinAnew)
 	case arbiter.ErrConflict:
 		return ui.Hint(ui.WithCode(err, exitConflict),
-			"somebody else wrote the record; look at it with `twok arbiter show` and try again")
+			"another process updated the record; inspect it with `twok arbiter show` and try again")
 	}
 	return ui.Hint(ui.WithCode(err, exitUnknown),
 		"read the record with `twok arbiter show` to see what happened")

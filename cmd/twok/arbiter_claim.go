@@ -35,39 +35,41 @@ func arbiterClaimCommand() *cli.Command {
 	o.timeout = forceTimeout
 	return newCommand(o, &cli.Command{
 		Name:  "claim",
-		Usage: "after a double failure: force a member to take over, although writes may be lost",
-		Description: `For the case that no member may claim by the rules: the survivor died before the
-other member was back (also if that one was catching up, as a learner), or its disk was rolled back.
-A person decides which member's data are kept. Writes that only the other member has are lost, but
-stay in its set-aside directory: twok lost-writes lists them.
+		Usage: "force a member to take over after a double failure; writes may be lost",
+		Description: `Use this command when no member can claim automatically: the survivor failed before
+the other member had rejoined (even if it was already catching up as a learner), or the
+survivor's disk was rolled back. You decide which member's data to keep. Writes that only the
+other member has are lost, but remain in its set-aside directory, where "twok lost-writes" can
+list them.
 
-The command shows what would be given up, asks for the member's name, and names the member in the
-record. The member's own agent then carries the claim out: it has to run, and its data have to be
-readable. If the overridden survivor lives, its agent stops it at the next read of the record,
-within 6 s.
+The command shows what would be lost, asks you to type the member's name, and writes that member
+into the record. The member's agent then carries out the claim, so the agent must be running and
+the data must be readable. If the overridden survivor is still running, its agent stops it the
+next time it reads the record, within 6 s.
 
-The revision jumps above all that the other member has handed out, and older revisions are
-compacted. So each client that resumes a watch gets an error, and lists again. For this the member
-needs room for a copy of its database and of its WAL.
+The revision is raised above any that the other member has issued, and older revisions are
+compacted, so every client that resumes a watch gets an error and lists again. For this, the
+member needs disk space for a copy of its database and its WAL.
 
-It is refused while the other member answers at one of --endpoints. Otherwise the command watches
-the record for three minutes, and is refused if somebody writes it: a survivor does that about once
-a minute. You need not wait before you start it. --override-live-survivor skips both: then both
-members may accept writes for some seconds, or for as long as the other one does not reach the
-arbiter.
+The claim is refused while the other member responds at one of --endpoints. Otherwise the command
+watches the record for three minutes, and refuses the claim if the record is updated, which a
+running survivor does about once a minute. You do not need to wait before running the command.
+--override-live-survivor skips both checks. Both members may then accept writes for a few
+seconds, or for as long as the other member cannot reach the arbiter.
 
-If the record is lost too, first give the member's agent a store that works, and then add
---record-lost on its machine. Nothing shows a survivor behind a partition then, so you vouch that
-the other member is down and does not start again with its data: docs/tasks/force-claim.md.
+If the record is lost too, first point the member's agent at a working store, then run this
+command with --record-lost on that member's machine. twok then cannot detect a survivor behind a
+network partition, so you must make sure that the other member is down and does not start again
+with its data. See docs/tasks/force-claim.md.
 
 Exit codes:
-0      the member leads, or it was ordered (--wait 0)
-2      wrong usage
-10-24  an error of the arbiter, as for twok arbiter show
-40     the other side may be alive
-41     this member cannot be named: unknown, ambiguous, another cluster's
+0      the member is the leader, or the claim was ordered (--wait 0)
+2      usage error
+10-24  arbiter error; see "twok arbiter show --help"
+40     the other member may still be running
+41     the member is unknown or ambiguous, or belongs to another cluster
 42     not confirmed
-43     ordered, and not carried out yet`,
+43     the claim was ordered, but has not been carried out yet`,
 	})
 }
 
@@ -83,15 +85,15 @@ func (o *claimOptions) settings() setting.Set {
 	return slices.Concat(o.recordSettings(), setting.Set{
 		setting.Text(&o.member, "member", "`NAME|ID` of the new survivor").Required(),
 		setting.Bool(&o.acceptDataLoss, "accept-data-loss",
-			"required: what the other member has beyond this one's data is given up").Typed(),
+			"accept the loss of writes that only the other member has (required)").Typed(),
 		setting.Bool(&o.recordLost, "record-lost",
-			"make the record anew from the member's data, if the store has lost it").Typed(),
+			"recreate the record from the member's data, if the store has lost it").Typed(),
 		setting.Text(&o.dataDir, "data-dir",
-			"the named member's data directory, if it is on this machine: shows where its log ends"),
-		setting.Bool(&o.yes, "yes", "do not ask for the member's name").Typed(),
-		setting.Duration(&o.wait, "wait", "how long to wait until the member leads; 0: not at all"),
-		timeoutSetting(&o.timeout, "for each call to the arbiter"),
-		setting.Bool(&o.json, "json", "print one JSON object; goes with --yes"),
+			"the member's data directory, if it is on this machine; used to show where its log ends"),
+		setting.Bool(&o.yes, "yes", "do not prompt for the member's name").Typed(),
+		setting.Duration(&o.wait, "wait", "how long to wait for the member to lead; 0: do not wait"),
+		timeoutSetting(&o.timeout, "timeout for each request to the arbiter"),
+		setting.Bool(&o.json, "json", "print one JSON object; requires --yes"),
 	}, o.livenessSettings())
 }
 
@@ -137,10 +139,10 @@ type claimJSON struct {
 func (o *claimOptions) run(c *cli.Context) error {
 	switch {
 	case !o.acceptDataLoss:
-		return ui.Hint(ui.UsageError("a forced claim gives writes up: --accept-data-loss is required"),
-			"nothing else is needed while a survivor lives: the other member rejoins by itself")
+		return ui.Hint(ui.UsageError("a forced claim can lose writes: --accept-data-loss is required"),
+			"no claim is needed while the survivor is running: the other member rejoins automatically")
 	case o.json && !o.yes:
-		return ui.UsageError("--json asks nothing, it goes with --yes")
+		return ui.UsageError("--json requires --yes, because it cannot prompt")
 	case o.recordLost && o.dataDir == "":
 		return ui.Hint(ui.UsageError("--record-lost needs the member's data"),
 			"run it on that member's machine, with --data-dir")
@@ -179,13 +181,13 @@ func (o *claimOptions) run(c *cli.Context) error {
 	order := cs.Record
 	if !cs.Ordered {
 		name := cmp.Or(cs.Member.Name, arbiter.FormatID(cs.Member.ID))
-		out.Overridable, err = o.permit(c, reg, cs, name, "let it take over and give up newer writes")
+		out.Overridable, err = o.permit(c, reg, cs, name, "let it take over and discard newer writes")
 		if err != nil {
 			return err
 		}
 		if cs.Remade {
 			if err := backUpRecord(c, rec.data); err != nil {
-				return ui.Hint(err, "run it in a directory that can keep what the record held")
+				return ui.Hint(err, "run the command in a writable directory, so the old record can be saved")
 			}
 		}
 		callCtx, cancel := context.WithTimeout(ctx, o.timeout)
@@ -216,7 +218,7 @@ func (o *claimOptions) plan(ctx context.Context, rec storedRecord) (cs force.Cas
 		local, err = force.ReadLocal(o.dataDir, agent.Identity)
 		if err != nil {
 			return cs, ui.Hint(ui.WithCode(err, exitMember),
-				"give etcd's data directory, which holds the directory member")
+				"pass etcd's data directory, which contains the member directory")
 		}
 	}
 	dialer, urls, err := o.members.Resolve(ctx)
@@ -241,9 +243,9 @@ func (o *claimOptions) plan(ctx context.Context, rec storedRecord) (cs force.Cas
 	switch isLocal := cs.Member.ID == local.Member; {
 	case err != nil:
 	case remade && !isLocal:
-		err = fmt.Errorf("%s is of another member: %w", o.dataDir, force.ErrMember)
+		err = fmt.Errorf("%s belongs to another member: %w", o.dataDir, force.ErrMember)
 	case !remade && isLocal && local.NeedsRemake(rec.Record):
-		err = errors.New("the member's data are bound to another record, or to a later state of it")
+		err = errors.New("the member's data is bound to another record, or to a later state of it")
 		err = ui.Hint(ui.WithCode(err, exitMember), recordLostHint)
 	}
 	return cs, err
@@ -258,7 +260,7 @@ func (o *claimOptions) await(ctx context.Context, reg arbiter.Register,
 	}
 	p, err := force.Await(ctx, reg, order, o.wait, o.timeout, func() {
 		out.CarriedOut = true
-		fmt.Fprintln(progress, "its agent claimed, and appends to the WAL")
+		fmt.Fprintln(progress, "its agent has claimed, and is appending to the WAL")
 	})
 	generation := p.Record.Generation
 	survivor := arbiter.FormatID(p.Record.Survivor.ID)
@@ -268,18 +270,18 @@ func (o *claimOptions) await(ctx context.Context, reg arbiter.Register,
 		err := fmt.Errorf("ordered as generation %d, and not carried out yet: %v", order.Generation, err)
 		return ui.Hint(ui.WithCode(err, exitPending),
 			"the order stays in the record: see /health and the log of the member's agent, "+
-				"which must use this very --arbiter; running this command again waits again")
+				"which must use the same --arbiter; run this command again to keep waiting")
 	case p.Another:
-		err := fmt.Errorf("the record changed since: it is at generation %d and names %s",
+		err := fmt.Errorf("the record has changed: it is at generation %d and names %s",
 			generation, survivor)
 		return ui.Hint(ui.WithCode(err, exitConflict),
-			"look at it with `twok arbiter show` and `twok arbiter history`")
+			"inspect it with `twok arbiter show` and `twok arbiter history`")
 	case p.Void:
 		out.Void = true
 		err := fmt.Errorf("the pair became whole at generation %d, with both members: "+
-			"the order is void, nothing was given up", generation)
+			"the order is void, and no writes were discarded", generation)
 		return ui.Hint(ui.WithCode(err, exitConflict),
-			"nothing else is needed; look at it with `twok arbiter show`")
+			"nothing else is needed; inspect it with `twok arbiter show`")
 	}
 	out.CarriedOut = true
 	out.Leads = true

@@ -149,12 +149,12 @@ func TestClaimRefusals(t *testing.T) {
 		code int
 		says []string
 	}{
-		{"without the words", claimable(time.Hour, time.Now()), []string{"--member", "b"}, ui.ExitUsage, []string{"--accept-data-loss is required", "hint: nothing else is needed while a survivor lives"}},
+		{"without the words", claimable(time.Hour, time.Now()), []string{"--member", "b"}, ui.ExitUsage, []string{"--accept-data-loss is required", "hint: no claim is needed while the survivor is running"}},
 		{"an argument", claimable(time.Hour, time.Now()), append(base, "b"), ui.ExitUsage, []string{`no argument, got "b"`}},
-		{"JSON that would ask", claimable(time.Hour, time.Now()), append(base, "--json"), ui.ExitUsage, []string{"it goes with --yes"}},
-		{"an unknown member", claimable(time.Hour, time.Now()), []string{"--accept-data-loss", "--member", "b", "--yes"}, exitMember, []string{"no member that can be seen is called \"b\"", "hint: give the member's name or ID"}},
+		{"JSON that would ask", claimable(time.Hour, time.Now()), append(base, "--json"), ui.ExitUsage, []string{"--json requires --yes"}},
+		{"an unknown member", claimable(time.Hour, time.Now()), []string{"--accept-data-loss", "--member", "b", "--yes"}, exitMember, []string{"no member that can be seen is called \"b\"", "hint: pass the member's name or ID"}},
 		{"another cluster's", foreign, append(base, "--yes"), exitMember, []string{"is of cluster 0000000000000007", "hint: "}},
-		{"no directory", claimable(time.Hour, time.Now()), []string{"--accept-data-loss", "--member", "b", "--data-dir", dir + "/none", "--yes"}, exitMember, []string{"hint: give etcd's data directory"}},
+		{"no directory", claimable(time.Hour, time.Now()), []string{"--accept-data-loss", "--member", "b", "--data-dir", dir + "/none", "--yes"}, exitMember, []string{"hint: pass etcd's data directory"}},
 		{"paused", paused, append(base, "--yes"), exitMember, []string{"the record is paused", "hint: " + failover.Paused.Remedy()}},
 	} {
 		url, reg := claimStore(t, c.rec)
@@ -196,7 +196,7 @@ func TestClaimAsks(t *testing.T) {
 		{"its beginning", "bb\n", byName, exitDeclined, "not confirmed"},
 		{"yes", "yes\n", byName, exitDeclined, "not confirmed"},
 		{"an empty line", "\nb\n", byName, exitDeclined, "not confirmed"},
-		{"nobody is there", "", byName, exitDeclined, "hint: type the name, or give --yes"},
+		{"nobody is there", "", byName, exitDeclined, "hint: type the name, or pass --yes"},
 		{"its ID", "bbbbbbbbbbbbbbbb\n", byID, 0, "Type bbbbbbbbbbbbbbbb"},
 		{"its ID otherwise", "b\n", byID, exitDeclined, "not confirmed"},
 	} {
@@ -327,7 +327,7 @@ func TestClaimWaits(t *testing.T) {
 		{"it claimed", []func(arbiter.Record) arbiter.Record{claimOwn}, "1ms", exitPending, "not carried out yet: it claimed, and does not lead yet"},
 		{"nothing happens", nil, "1ms", exitPending, "the member's agent did not take it"},
 		{"somebody overrides it", []func(arbiter.Record) arbiter.Record{claimBack}, "1m", exitConflict, "it is at generation 6 and names aaaaaaaaaaaaaaaa"},
-		{"the pair is whole", []func(arbiter.Record) arbiter.Record{claimVoid}, "1m", exitConflict, "the order is void, nothing was given up"},
+		{"the pair is whole", []func(arbiter.Record) arbiter.Record{claimVoid}, "1m", exitConflict, "the order is void, and no writes were discarded"},
 	} {
 		url, reg := claimStore(t, claimable(time.Hour, time.Now()), c.steps...)
 		args := []string{"--arbiter", url, "--accept-data-loss", "--member", "b", "--data-dir", dir, "--yes", "--override-live-survivor", "--wait", c.wait, "--json"}
@@ -383,7 +383,7 @@ func TestClaimOutcomes(t *testing.T) {
 		code int
 		says string
 	}{
-		{force.ErrAlive, exitAlive, "hint: wait"}, {force.ErrMember, exitMember, "/health shows member_id"},
+		{force.ErrAlive, exitAlive, "hint: wait"}, {force.ErrMember, exitMember, "member_id in its agent's /health"},
 		{force.ErrChanged, exitConflict, "nothing was written"}, {force.ErrUnknown, exitUnknown, "the order may be in the record"},
 		{arbiter.ErrForbidden, exitForbidden, "hint: "}, {errors.Join(force.ErrUnknown, context.DeadlineExceeded), exitUnknown, "again is safe"},
 	} {

@@ -32,7 +32,7 @@ const forceTimeout = 10 * time.Second
 func (o *forceOptions) livenessSettings() setting.Set {
 	return append(memberSettings(&o.members),
 		setting.Bool(&o.overrideLiveSurvivor, "override-live-survivor",
-			"even if a member answers, and without watching the record for three minutes").Typed(),
+			"proceed even if a member responds, and do not watch the record for three minutes").Typed(),
 		o.settingsFileSetting())
 }
 
@@ -45,7 +45,7 @@ func (o *forceOptions) permit(c *cli.Context, reg arbiter.Register, cs force.Cas
 	if o.overrideLiveSurvivor {
 		if err := cs.Alive(time.Now()); err != nil {
 			ignored = err.Error()
-			fmt.Fprintf(progress, "ignored, as --override-live-survivor says: %s\n", ui.OneLine(ignored))
+			fmt.Fprintf(progress, "ignored because of --override-live-survivor: %s\n", ui.OneLine(ignored))
 		}
 		return ignored, o.confirm(c, name, action)
 	}
@@ -59,12 +59,12 @@ func (o *forceOptions) permit(c *cli.Context, reg arbiter.Register, cs force.Cas
 		return "", err
 	}
 	fmt.Fprintf(progress, "watching the record for %v: "+
-		"a survivor that lives writes it about once a minute\n", force.WatchWindow)
+		"a running survivor updates it about once a minute\n", force.WatchWindow)
 	lastShown := force.WatchWindow
 	err = cs.Watch(c.Context, reg, force.WatchWindow, func(left time.Duration) {
 		if left <= lastShown-30*time.Second || left == 0 {
 			lastShown = left
-			fmt.Fprintf(progress, "nobody wrote it; %v left\n", left.Round(time.Second))
+			fmt.Fprintf(progress, "no update so far; %v left\n", left.Round(time.Second))
 		}
 	})
 	if err != nil {
@@ -79,7 +79,7 @@ func (o *forceOptions) confirm(c *cli.Context, name, action string) error {
 		return nil
 	}
 	err := ui.Confirm(c.Context, c.App.Reader, c.App.ErrWriter, name, action)
-	return ui.Hint(ui.WithCode(err, exitDeclined), "type the name, or give --yes")
+	return ui.Hint(ui.WithCode(err, exitDeclined), "type the name, or pass --yes")
 }
 
 // operator returns USER@HOST of the person who runs the command, for the history.
@@ -103,23 +103,22 @@ func claimError(err error) error {
 	case errors.Is(err, readback.ErrNotShown):
 		return arbiterError(err)
 	case errors.Is(err, force.ErrAnonymous):
-		return ui.Hint(ui.WithCode(err, exitAlive), "give --user and --password-file; a member "+
-			"without a leader allows no login, so stop the etcd that is to be given up")
+		return ui.Hint(ui.WithCode(err, exitAlive), "pass --user and --password-file; "+
+			"a member without a leader accepts no logins, so stop the etcd whose data you are discarding")
 	case errors.Is(err, force.ErrLeads):
 		return ui.Hint(ui.WithCode(err, exitAlive), "this member leads already, and needs no claim: "+
-			"see `twok status`; --override-live-survivor forces one all the same")
+			"see `twok status`; --override-live-survivor forces one anyway")
 	case errors.Is(err, force.ErrAlive):
 		return ui.Hint(ui.WithCode(err, exitAlive),
-			"wait: if a survivor lives, the other member rejoins "+
-				"by itself; to give it up, stop its etcd and its agent and run this again, "+
-				"or give --override-live-survivor")
+			"wait: if the survivor is running, the other member rejoins automatically; to abandon the "+
+				"survivor, stop its etcd and its agent and run this again, or pass --override-live-survivor")
 	case errors.Is(err, force.ErrMember):
-		return ui.Hint(ui.WithCode(err, exitMember), "give the member's name or ID: "+
-			"its agent's /health shows member_id; --endpoints with its client URL lets its name be found, "+
-			"or, since a member without a leader may not answer there, --data-dir on its machine")
+		return ui.Hint(ui.WithCode(err, exitMember), "pass the member's name or ID (member_id in its "+
+			"agent's /health); to resolve a name, pass --endpoints with its client URL, "+
+			"or --data-dir on its machine, since a member without a leader may not respond")
 	case errors.Is(err, force.ErrChanged):
 		return ui.Hint(ui.WithCode(err, exitConflict), "nothing was written; "+
-			"look at it with `twok arbiter show`, and run this again if it is still needed")
+			"inspect it with `twok arbiter show`, and run this again if it is still needed")
 	case errors.Is(err, force.ErrUnknown):
 		return ui.Hint(ui.WithCode(err, exitUnknown), "the order may be in the record: "+
 			"check with `twok arbiter show`; running this command again is safe")

@@ -21,25 +21,25 @@ func arbiterForgetCommand() *cli.Command {
 	o.timeout = forceTimeout
 	return newCommand(o, &cli.Command{
 		Name:  "forget",
-		Usage: "end a record whose pair is gone for good, so that a new pair can use the same URL",
-		Description: `For the case that both members lost or gave up their data, and a new pair begins
-under the same URL. While the old record exists, an agent keeps etcd from starting on an empty data
-directory, because the record may name a survivor that has every write.
+		Usage: "retire the record of a permanently lost pair, so that a new pair can use its URL",
+		Description: `Use this command when the data of both members is lost or discarded, and a new pair
+will use the same URL. While the old record exists, an agent prevents etcd from starting with an
+empty data directory, because the record may name a survivor that has every write.
 
-Afterwards no member of the old pair can take over. If one of them still has data that somebody
-needs, do not use this command: bring that member back, or see "twok arbiter claim".
+Afterward, no member of the old pair can take over. If one of them still has data that you need,
+do not use this command: bring that member back, or see "twok arbiter claim".
 
-The command asks for the name of the record, which is the end of its URL. It is refused while a
-member of the record's cluster answers at one of --endpoints. Then it watches the record for three
-minutes, and is refused if somebody writes it. --override-live-survivor skips both. What the record
-held is kept in a file of the current directory. A pair that was restored from a snapshot with a
-new cluster token may serve meanwhile.
+The command asks you to type the record's name, which is the last part of its URL. It refuses
+while a member of the record's cluster responds at one of --endpoints. It then watches the record
+for three minutes, and refuses if the record is updated. --override-live-survivor skips both
+checks. The old record is saved to a file in the current directory. A pair that was restored from
+a snapshot with a new cluster token can serve clients in the meantime.
 
 Exit codes:
-0      the record is ended
-2      wrong usage
-10-24  an error of the arbiter, as for twok arbiter show
-40     a member may be alive
+0      the record is marked as ended
+2      usage error
+10-24  arbiter error; see "twok arbiter show --help"
+40     a member may still be running
 42     not confirmed`,
 	})
 }
@@ -49,9 +49,9 @@ type forgetOptions struct{ forceOptions }
 func (o *forgetOptions) settings() setting.Set {
 	return slices.Concat(o.recordSettings(), setting.Set{
 		setting.Bool(&o.acceptDataLoss, "accept-data-loss",
-			"required: what only the members of this record have is given up").Typed(),
-		setting.Bool(&o.yes, "yes", "do not ask for the record's name").Typed(),
-		timeoutSetting(&o.timeout, "for each call to the arbiter"),
+			"accept the loss of data that only this record's members have (required)").Typed(),
+		setting.Bool(&o.yes, "yes", "do not prompt for the record's name").Typed(),
+		timeoutSetting(&o.timeout, "timeout for each request to the arbiter"),
 	}, o.livenessSettings())
 }
 
@@ -81,14 +81,14 @@ func (o *forgetOptions) run(c *cli.Context) error {
 		return err
 	}
 	if err := backUpRecord(c, rec.data); err != nil {
-		return fmt.Errorf("keep what the record held: %w", err)
+		return fmt.Errorf("save the old record: %w", err)
 	}
 	ended := arbiter.Ended(rec.ID, operator(), time.Now())
 	if err := cs.EndRecord(ctx, o.timeout, reg, ended); err != nil {
 		return arbiterError(err)
 	}
-	_, err = fmt.Fprintf(c.App.Writer, "the record is ended: "+
-		"the agents of a new pair create one of their own at %s\n", o.arbiter)
+	_, err = fmt.Fprintf(c.App.Writer,
+		"the record is ended: the agents of a new pair will create their own at %s\n", o.arbiter)
 	return err
 }
 

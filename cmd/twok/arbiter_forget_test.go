@@ -38,7 +38,7 @@ func TestForget(t *testing.T) {
 		{"not accepted", "pair\n", time.Hour, []string{over}, ui.ExitUsage, "--accept-data-loss is required"},
 		{"another name", "a\n", time.Hour, []string{sure, over}, exitDeclined, `"a" is not "pair"; nothing was changed`},
 		{"its name", "pair\n", time.Hour, []string{sure, over}, 0, "Type pair to end this record"},
-		{"not asked", "", time.Minute, []string{sure, over, "--yes"}, 0, "--override-live-survivor says: the other side may be alive: the record was written"},
+		{"not asked", "", time.Minute, []string{sure, over, "--yes"}, 0, "--override-live-survivor: the other side may be alive: the record was written"},
 	} {
 		url, reg := claimStore(t, claimable(c.ago, time.Now()))
 		held, _, err := reg.Read(t.Context())

@@ -15,13 +15,13 @@ import (
 func arbiterHistoryCommand() *cli.Command {
 	return newCommand(&historyOptions{}, &cli.Command{
 		Name:  "history",
-		Usage: "read the record once and print who survived, oldest first",
-		Description: fmt.Sprintf(`The record keeps the last %d entries. Claims by one survivor without a
-rejoin between them are one entry, which shows the first fork. A forced claim begins a new entry,
-and shows who ordered it, or "yes" if it continues a forced claim under a new member ID. A drain or
-a hand-over is a claim too, and is marked as such.
+		Usage: "list the claims in the record, oldest first",
+		Description: fmt.Sprintf(`The record keeps the last %d entries. Consecutive claims by the same
+survivor with no rejoin in between share one entry, which shows the first fork. A forced claim
+starts a new entry, which shows who ordered it, or "yes" if it continues a forced claim under a
+new member ID. Member drains and hand-overs are claims too, and are marked as such.
 
-Exit codes: those of twok arbiter show.`, arbiter.HistoryLen),
+Exit codes: the same as for "twok arbiter show".`, arbiter.HistoryLen),
 	})
 }
 

@@ -34,27 +34,30 @@ func arbiterInitCommand() *cli.Command {
 	return newCommand(o, &cli.Command{
 		Name:  "init",
 		Usage: "bind a running pair to a record, or move it to another one",
-		Description: `The agents of a new pair create its record by themselves; init does the same by
-hand, and moves a pair that is bound to one record to another (--rebind): a new store, a record that
-was lost. With the --arbiter that the pair has already, --rebind repairs a record that was emptied,
-damaged or rolled back: it makes a new one in its place, and keeps what was there in a file of the
-current directory. Garbage without the pair's record ID could be somebody else's file, and is
+		Description: `The agents of a new pair create its record automatically; this command does the same
+manually. With --rebind, it moves a pair to another record, for example to change stores or to
+replace a lost record.
+
+With the pair's current --arbiter, --rebind repairs a record that was emptied, corrupted or
+rolled back: it creates a new record, and saves the old value to a file in the current directory.
+An invalid value that does not contain the pair's record ID could be an unrelated file, and is
 replaced only with --yes.
 
-It needs a running pair, both members answering, or a survivor that leads alone. It creates the
-record, then writes the pair token through the member that leads (docs/design/protocol.md, P3, P14).
-A record of another cluster, or that a pair has used, is never overwritten. If one member is alone
-during the move, the other one rejoins with an empty log. Afterwards start both agents with the new
---arbiter: until then, each of them says record-elsewhere and the pair is unprotected.
+The command requires a running pair in which both members respond, or a survivor that leads
+alone. It creates the record, then writes the pair token through the leader
+(docs/design/protocol.md, P3, P14). It never overwrites a record that belongs to another cluster
+or that a pair has used. If one member is alone during the move, the other one rejoins with an
+empty log. Afterward, restart both agents with the new --arbiter. Until then, they report
+record-elsewhere and the pair is unprotected.
 
 Exit codes:
-0      bound, also if it was before
-2      wrong usage
-10-24  an error of the arbiter, as for twok arbiter show
-30     not a pair of two voters that both answer, nor a survivor alone
-31     no member leads, or it cannot be reached
-32     the pair is bound to another record, or its record cannot be used any more: give --rebind
-33     the key holds another record`,
+0      the pair is bound to the record, or already was
+2      usage error
+10-24  arbiter error; see "twok arbiter show --help"
+30     the cluster is neither a pair of two responding voters nor a survivor that leads alone
+31     there is no leader, or it is unreachable
+32     the pair is bound to another record, or its record is unusable: pass --rebind
+33     the key contains another record`,
 	})
 }
 
@@ -68,9 +71,9 @@ type initOptions struct {
 func (o *initOptions) settings() setting.Set {
 	return slices.Concat(memberSettings(&o.members), o.recordSettings(), setting.Set{
 		setting.Bool(&o.rebind, "rebind",
-			"replace the binding to another record, or a record that cannot be used any more").Typed(),
+			"move a pair that is bound to another record, or replace an unusable record").Typed(),
 		setting.Bool(&o.yes, "yes",
-			"with --rebind: replace garbage although nothing shows that it was this pair's record").Typed(),
+			"with --rebind: replace an invalid value even if it may not be this pair's record").Typed(),
 		setting.Text(&o.oldArbiter, "old-arbiter",
 			"`URL` of the record that the pair is bound to, if it can still be read").
 			Normalize(stores.Normalize),
@@ -84,7 +87,7 @@ func (o *initOptions) complete(c *cli.Context, settings setting.Set) error {
 	err := o.completeWith(c, settings, o.target)
 	if errors.Is(err, install.ErrEtcdDown) {
 		return ui.Hint(ui.WithCode(err, exitNoLeader),
-			"start that etcd, or give --endpoints and --arbiter")
+			"start that etcd, or pass --endpoints and --arbiter")
 	}
 	return err
 }
@@ -99,7 +102,7 @@ func (o *initOptions) target() install.Target {
 
 func (o *initOptions) run(c *cli.Context) error {
 	if o.oldArbiter != "" && !o.rebind {
-		return ui.UsageError("--old-arbiter goes with --rebind")
+		return ui.UsageError("--old-arbiter requires --rebind")
 	}
 	config := bind.Options{Rebind: o.rebind, AnyGarbage: o.yes}
 	config.BackUp = func(value []byte) error { return backUpRecord(c, value) }
@@ -141,7 +144,7 @@ func (o *initOptions) run(c *cli.Context) error {
 	switch {
 	case err != nil:
 	case res.Repaired:
-		_, err = fmt.Fprintf(c.App.Writer, "agents that run with --arbiter %s take it by themselves\n",
+		_, err = fmt.Fprintf(c.App.Writer, "agents that run with --arbiter %s pick it up automatically\n",
 			o.arbiter)
 	case res.Before != "":
 		_, err = fmt.Fprintf(c.App.Writer, "it was bound to %s: start both agents with --arbiter %s\n",
@@ -154,7 +157,7 @@ func (o *initOptions) run(c *cli.Context) error {
 func backUpRecord(c *cli.Context, value []byte) error {
 	file, err := bind.BackUp(value)
 	if file != "" {
-		fmt.Fprintf(c.App.ErrWriter, "what the record held is kept in %s\n", file)
+		fmt.Fprintf(c.App.ErrWriter, "the old record was saved to %s\n", file)
 	}
 	return err
 }
@@ -167,20 +170,20 @@ func initError(err error) error {
 	}{
 		{readback.ErrNotShown, exitUnknown, readback.Remedy + "; the pair's token was not written"},
 		{bind.ErrBound, exitBound, "check the name at the end of the arbiter URL; only to move the " +
-			"pair to another record, give --rebind, and --old-arbiter URL if the old record can be read"},
+			"pair to another record, pass --rebind, and --old-arbiter URL if the old record can be read"},
 		{bind.ErrUnusable, exitBound,
-			"give --rebind to make a new record in its place; what it held is kept in a file"},
+			"pass --rebind to replace it with a new record; the old one is saved to a file"},
 		{bind.ErrUnrecognized, exitTaken,
-			"check the arbiter URL; if it is the one that the agents use, " +
-				"give --rebind --yes: what the key holds is kept in a file"},
+			"check the arbiter URL; if it is the one that the agents use, pass --rebind --yes: " +
+				"the old value is saved to a file"},
 		{bind.ErrTaken, exitTaken,
-			"give each pair a key of its own, and a new one for each move, at the end of --arbiter; " +
-				"look at what is there with `twok arbiter show`"},
-		{pairtoken.ErrNotAPair, exitNotAPair, "let the pair become whole first, and both members " +
-			"answer at the client URLs that they publish: etcdctl member list shows who is there"},
-		{bind.ErrNoLeader, exitNoLeader, "give the --client-url of a member of a running pair; " +
-			"the member that leads must be reachable under the client URL that it publishes; " +
-			"if the other member is lost with the record, see `twok status`"},
+			"use a separate key at the end of --arbiter for each pair, and a new one for each move; " +
+				"inspect this one with `twok arbiter show`"},
+		{pairtoken.ErrNotAPair, exitNotAPair, "wait until the pair is whole and both members respond " +
+			"at their advertised client URLs; see etcdctl member list"},
+		{bind.ErrNoLeader, exitNoLeader, "pass the --client-url of a member of a running pair; the " +
+			"leader must be reachable at its advertised client URL; " +
+			"if both the other member and the record are lost, see `twok status`"},
 	} {
 		if etcdapi.WrongPassword(err) {
 			x.hint = etcdapi.PasswordRemedy
@@ -196,5 +199,5 @@ func initError(err error) error {
 		arbiter.Class(err) != arbiter.ErrUnknown {
 		return arbiterError(err)
 	}
-	return ui.Hint(err, "run it again: it continues where it stopped; check that both members answer")
+	return ui.Hint(err, "run it again: it continues where it stopped; check that both members respond")
 }

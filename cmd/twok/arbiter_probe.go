@@ -26,25 +26,26 @@ func arbiterProbeCommand() *cli.Command {
 		Name:      "probe",
 		ArgsUsage: "[URL]",
 		Usage:     "test whether a store's compare-and-swap is atomic",
-		Description: `Writes to a scratch key beside the record, named
-RECORD.probe.NAME; the record itself is neither read nor written. The scratch key is overwritten,
-never removed. Each agent does the same when it starts, and claims only after a first pass.
+		Description: `Tests the store by writing to the scratch key RECORD.probe.NAME. The record itself
+is neither read nor written. The scratch key is overwritten but never deleted. Each agent runs
+the same probe at startup, and does not claim until the probe has passed once.
 
-If an S3 store refuses every If-Match with quotes and passes without them, that is noted in the
-object RECORD.probe.if_match. Agents and commands then leave the quotes out.
+If an S3 store rejects every quoted If-Match value but passes with unquoted ones, the probe notes
+this in the object RECORD.probe.if_match. Agents and commands then omit the quotes.
 
-A probe can only disprove: a store that is replicated asynchronously, or restored from a
-backup, passes and is wrong all the same (docs/design/protocol.md, A1). So does one that does not
-sync its writes, because a probe cannot see durability (docs/arbiters/README.md#durability).
+Passing does not prove that a store is safe. A store that is replicated asynchronously or
+restored from a backup passes, but is unsafe (docs/design/protocol.md, A1). The same is true of a
+store that does not sync its writes, because the probe cannot test durability
+(docs/arbiters/README.md#durability).
 
 Exit codes:
-0   nothing speaks against the store
-2   wrong usage
-20  forbidden: the store refused these credentials
-21  unavailable: the store was not reached or is not serving
-22  misconfigured: this URL does not lead to a usable store
-23  unknown: the store could not be tried
-25  untrusted: its compare-and-swap is not atomic; the output says what it did`,
+0   no problems were found
+2   usage error
+20  forbidden: the store rejected the credentials
+21  unavailable: the store is unreachable or is not serving requests
+22  misconfigured: the URL does not point to a usable store
+23  unknown: the store could not be tested
+25  untrusted: the store's compare-and-swap is not atomic; see the output for details`,
 	})
 }
 
@@ -58,13 +59,13 @@ type probeOptions struct {
 
 func (o *probeOptions) settings() setting.Set {
 	return setting.Set{
-		arbiterSetting(&o.arbiter, "`URL` of the pair's record, if it is not the argument"),
+		arbiterSetting(&o.arbiter, "`URL` of the pair's record, instead of the argument"),
 		setting.Text(&o.scratchName, "as", "`NAME` of the scratch key"),
-		setting.Int(&o.clients, "clients", "how many clients race"),
-		setting.Int(&o.rounds, "rounds", "how many races"),
+		setting.Int(&o.clients, "clients", "number of concurrent clients"),
+		setting.Int(&o.rounds, "rounds", "number of races between the clients"),
 		setting.Duration(&o.claimAfter, "claim-after",
-			"the agents' setting: a quarter of it is what a call may take"),
-		timeoutSetting(&o.timeout, "give up a call after this `TIME`"),
+			"the agents' --claim-after; a request may take up to a quarter of it"),
+		timeoutSetting(&o.timeout, "maximum `TIME` for each request"),
 		setting.Bool(&o.json, "json", "print one JSON object"),
 		o.settingsFileSetting(),
 	}
@@ -93,11 +94,11 @@ func (o *probeOptions) run(c *cli.Context) error {
 		return ui.UsageError("twok arbiter probe needs the URL of a record")
 	}
 	if o.clients < 2 || o.rounds < 1 || o.clients > 64 {
-		return ui.UsageError("--clients is 2 to 64, --rounds at least 1")
+		return ui.UsageError("--clients must be between 2 and 64, and --rounds at least 1")
 	}
 	name := o.scratchName
 	if name == "" || strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789-") != "" {
-		return ui.UsageError("--as %q: small letters, digits and hyphens", name)
+		return ui.UsageError("--as %q: use only lowercase letters, digits and hyphens", name)
 	}
 	url := stores.BesideRecord(raw, ".probe."+name)
 	if _, err := stores.OpenFlag(raw, nil); err != nil {
@@ -111,7 +112,7 @@ func (o *probeOptions) run(c *cli.Context) error {
 	if err != nil {
 		if errors.Is(err, probe.ErrBusy) {
 			return ui.Hint(ui.WithCode(err, exitUnknown),
-				"another probe runs under this name: wait for it, or give another --as NAME")
+				"another probe is using this name: wait for it, or pass a different --as NAME")
 		}
 		return arbiterError(err)
 	}
@@ -129,7 +130,7 @@ func (o *probeOptions) run(c *cli.Context) error {
 
 func showProbe(out io.Writer, url string, rep probe.Report) error {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
-	result := "nothing speaks against this store"
+	result := "no problems found with this store"
 	if rep.Problem != nil {
 		result = "do not use this store: " + rep.Problem.String()
 	}

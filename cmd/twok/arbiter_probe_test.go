@@ -29,7 +29,7 @@ func TestProbe(t *testing.T) {
 		}
 	})
 	out, errs, code := twok(t, "arbiter", "probe", "--arbiter", good.URL+"/pair", "--claim-after", "1ms")
-	if code != 0 || !strings.Contains(out, "nothing speaks against") || !strings.Contains(out, "/pair.probe.cli") || !strings.Contains(out, "warning") {
+	if code != 0 || !strings.Contains(out, "no problems found") || !strings.Contains(out, "/pair.probe.cli") || !strings.Contains(out, "warning") {
 		t.Errorf("exit %d\n%s%s", code, out, errs)
 	}
 	if _, _, code := twok(t, "arbiter", "show", "--arbiter", good.URL+"/pair"); code != exitAbsent {

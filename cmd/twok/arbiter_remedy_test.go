@@ -29,7 +29,7 @@ func TestRemediesOfTheRecordWork(t *testing.T) {
 		b.Must(err)
 		b.Must(reg.CompareAndSwap(b.WaitContext(), v, []byte(value)))
 		if why == failover.RecordGarbage { // it may be somebody else's file
-			b.refuses(value, exitTaken, "give --rebind --yes", "pair", "a", "--rebind")
+			b.refuses(value, exitTaken, "pass --rebind --yes", "pair", "a", "--rebind")
 		}
 		command := regexp.MustCompile(`arbiter init( --[a-z]+)*`).FindString(why.Remedy())
 		_, errs, code := twok(t, append(strings.Fields(command), at...)...)

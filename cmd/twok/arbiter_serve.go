@@ -32,23 +32,26 @@ func arbiterServeCommand() *cli.Command {
 func newServeCommand(o *serveOptions) *cli.Command {
 	return newCommand(o, &cli.Command{
 		Name:  "serve",
-		Usage: "run twok's own arbiter on a third machine",
-		Description: `Keeps the records of any number of pairs as files in DIR. It belongs on a machine
-that fails independently of both members. SIGTERM or SIGINT stops it after the requests in flight.
+		Usage: "run the built-in arbiter at a third site",
+		Description: `Stores the records of any number of pairs as files in DIR. Run it on a machine that
+fails independently of both members. On SIGTERM or SIGINT, it completes in-flight requests and
+exits.
 
-Without --client-ca, --users-file, --tokens-file or --access-file whoever reaches the address can
-write: keep it on loopback then. Certificates, CAs and accounts are read again when their
-files change. An agent gives its part by TWOK_ARBITER_*: see 'twok arbiter --help'.
+Without --client-ca, --users-file, --tokens-file or --access-file, anyone who can reach the
+address can write, so listen only on loopback in that case. Certificates, CAs and accounts are
+reloaded when their files change. Agents read their credentials from TWOK_ARBITER_*; see
+"twok arbiter --help".
 
-Where neither the flag nor its variable has a value, the former variable is used, with a warning:
-TWOK_LISTEN, TWOK_DIR, TWOK_CERT, TWOK_KEY, TWOK_CLIENT_CA, TWOK_USERS_FILE, TWOK_TOKENS_FILE,
-TWOK_JSON. The server does not start if TWOK_CLIENT_CA might be meant for an agent.
+If neither a flag nor its environment variable has a value, the matching legacy variable is used,
+with a warning: TWOK_LISTEN, TWOK_DIR, TWOK_CERT, TWOK_KEY, TWOK_CLIENT_CA, TWOK_USERS_FILE,
+TWOK_TOKENS_FILE or TWOK_JSON. The server does not start if TWOK_CLIENT_CA might be meant for an
+agent.
 
 Exit codes:
 0   stopped by a signal
 1   any other error
-2   wrong usage
-3   another process uses the directory or the address`,
+2   usage error
+3   the directory or the address is in use by another process`,
 	})
 }
 
@@ -61,18 +64,18 @@ type serveOptions struct {
 
 func (o *serveOptions) settings() setting.Set {
 	return setting.Set{
-		setting.Text(&o.listen, "listen", "`ADDRESS` to listen on; port 0 chooses one"),
-		setting.Text(&o.dir, "dir", "`DIR` for the values, created if needed").Required(),
+		setting.Text(&o.listen, "listen", "`ADDRESS` to listen on; port 0 picks a free port"),
+		setting.Text(&o.dir, "dir", "`DIR` for the records, created if needed").Required(),
 		setting.Text(&o.cert, "cert", "serve TLS with this certificate `FILE`"),
-		setting.Text(&o.key, "key", "its key `FILE`"),
+		setting.Text(&o.key, "key", "private key `FILE` for --cert"),
 		setting.Text(&o.clientCA, "client-ca",
-			"serve only clients with a certificate from these CAs (`FILE`)"),
+			"require client certificates signed by a CA in this `FILE`"),
 		setting.Text(&o.usersFile, "users-file",
-			"serve only the clients in this `FILE` with one USER:PASSWORD a line"),
+			"require a login from this `FILE`, one USER:PASSWORD per line"),
 		setting.Text(&o.tokensFile, "tokens-file",
-			"serve only the clients in this `FILE` with one bearer token a line"),
-		setting.Text(&o.accessFile, "access-file", "serve these for some records only: "+
-			"a `FILE` with lines 'NAME,… token TOKEN' and 'NAME,… user USER:PASSWORD'"),
+			"require a bearer token from this `FILE`, one per line"),
+		setting.Text(&o.accessFile, "access-file", "`FILE` of accounts limited to specific records, "+
+			"with lines 'NAME,… token TOKEN' and 'NAME,… user USER:PASSWORD'"),
 		setting.Bool(&o.json, "json",
 			"print one JSON object {url, listen, dir, pid, leftovers, damaged} when ready"),
 	}
@@ -89,7 +92,7 @@ func (o *serveOptions) run(c *cli.Context) error {
 		accounts, err = httpcas.NewLimitedAccounts(o.usersFile, o.tokensFile, o.accessFile)
 		if err != nil {
 			return ui.Hint(ui.WithCode(err, ui.ExitUsage),
-				"--users-file has one USER:PASSWORD a line, --tokens-file one token a line, "+
+				"--users-file has one USER:PASSWORD per line, --tokens-file one token per line, "+
 					"--access-file lines such as: my-pair token TOKEN")
 		}
 	}
@@ -100,7 +103,7 @@ func (o *serveOptions) run(c *cli.Context) error {
 	s, err := httpcas.NewServer(dir)
 	if errors.Is(err, httpcas.ErrLocked) {
 		return ui.Hint(ui.WithCode(err, exitInUse),
-			"one arbiter serves a directory; choose another --dir, or use the one that runs")
+			"only one arbiter can serve a directory; choose another --dir, or use the running arbiter")
 	}
 	if err != nil {
 		return ui.Hint(err, "check --dir: it must be a directory that this user can write")
@@ -110,9 +113,9 @@ func (o *serveOptions) run(c *cli.Context) error {
 		err = errors.Join(fmt.Errorf("listen on %s: %w", o.listen, err), s.Close())
 		if errors.Is(err, syscall.EADDRINUSE) {
 			return ui.Hint(ui.WithCode(err, exitInUse),
-				"choose another --listen address; port 0 takes a free one")
+				"choose another --listen address; port 0 picks a free one")
 		}
-		return ui.Hint(err, "--listen is HOST:PORT with an address of this machine")
+		return ui.Hint(err, "--listen must be HOST:PORT with an address of this machine")
 	}
 	s.Require(accounts)
 	scheme := "http"
@@ -122,8 +125,8 @@ func (o *serveOptions) run(c *cli.Context) error {
 	}
 	anonymous := accounts == nil && o.clientCA == ""
 	if t, ok := l.Addr().(*net.TCPAddr); ok && !t.IP.IsLoopback() && anonymous {
-		fmt.Fprintln(c.App.ErrWriter, "twok: warning: whoever reaches this address "+
-			"can write every record: see --client-ca, --users-file and --tokens-file")
+		fmt.Fprintln(c.App.ErrWriter, "twok: warning: anyone who can reach this address can write "+
+			"every record: see --client-ca, --users-file and --tokens-file")
 	}
 	if err := o.announce(c, dir, scheme, l.Addr(), s); err != nil {
 		return errors.Join(err, l.Close(), s.Close())
@@ -141,8 +144,8 @@ func (o *serveOptions) announce(c *cli.Context, dir, scheme string,
 	addr net.Addr, s *httpcas.Server) error {
 	url := fmt.Sprintf("%s://%s/", scheme, reachable(addr))
 	for _, name := range s.Leftovers() {
-		fmt.Fprintf(c.App.ErrWriter, "twok: %s is not a value (left by an interrupted write, "+
-			"or not the arbiter's); it is not read\n", filepath.Join(dir, name))
+		fmt.Fprintf(c.App.ErrWriter, "twok: %s is not a record (left by an interrupted write, "+
+			"or an unrelated file); it is ignored\n", filepath.Join(dir, name))
 	}
 	for _, what := range s.Damaged() {
 		fmt.Fprintf(c.App.ErrWriter, "twok: warning: %s\n", what)
@@ -166,7 +169,7 @@ func (o *serveOptions) announce(c *cli.Context, dir, scheme string,
 func agentAdvice(url string, addr net.Addr) string {
 	host := ""
 	if t, ok := addr.(*net.TCPAddr); ok && t.IP.IsUnspecified() {
-		host = "an address of this machine that both sites reach in place of 127.0.0.1, and "
+		host = "an address of this machine that both sites can reach instead of 127.0.0.1, and "
 	}
 	return fmt.Sprintf("use --arbiter %sNAME, with %sa NAME of your choice for each pair", url, host)
 }

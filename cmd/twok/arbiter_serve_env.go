@@ -40,8 +40,8 @@ func (o *serveOptions) complete(c *cli.Context, settings setting.Set) error {
 			if reason := o.whyAgentsCA(); reason != "" {
 				err := ui.UsageError("%s may be meant for this server or for an agent: %s", former, reason)
 				return ui.Hint(err,
-					"set "+current+" to the CA of this server's clients; if they have no certificates, "+
-						"take "+former+" out of the server's environment")
+					"set "+current+" to the CA of this server's clients; "+
+						"if they have no certificates, remove "+former+" from the server's environment")
 			}
 		}
 		if err := s.Override(former, value); err != nil {

@@ -44,7 +44,7 @@ func TestServeSecured(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := agentAdvice("http://x/", addr); strings.Contains(got, "in place of 127.0.0.1") != everywhere {
+		if got := agentAdvice("http://x/", addr); strings.Contains(got, "instead of 127.0.0.1") != everywhere {
 			t.Errorf("%s: %s", listen, got)
 		}
 	}

@@ -15,19 +15,19 @@ import (
 func arbiterShowCommand() *cli.Command {
 	return newCommand(&showOptions{}, &cli.Command{
 		Name:  "show",
-		Usage: "read the record once, say what it means, and print it",
+		Usage: "print the record and explain what it means",
 		Description: `Exit codes:
 0   a record was read
-2   wrong usage
-10  absent: the key holds no value
-11  empty: a value without bytes, or white space only
-12  garbage: not a record, truncated or contradictory
-13  foreign: JSON that is not a twok record
-14  future: a record of a newer format; upgrade twok
-20  forbidden: the store refused these credentials
-21  unavailable: the store was not reached or is not serving
-22  misconfigured: this URL does not lead to a usable store
-23  unknown: any other error of the store`,
+2   usage error
+10  absent: the key has no value
+11  empty: the value is empty or contains only whitespace
+12  garbage: the value is not a record, or is truncated or inconsistent
+13  foreign: the value is JSON, but not a twok record
+14  future: the record has a newer format; upgrade twok
+20  forbidden: the store rejected the credentials
+21  unavailable: the store is unreachable or is not serving requests
+22  misconfigured: the URL does not point to a usable store
+23  unknown: any other store error`,
 	})
 }
 

@@ -53,8 +53,8 @@ complete -c twok -n '__twok_words | string length -q' -f -a '(__twok_words)'
 func completionCommand() *cli.Command {
 	c := &cli.Command{
 		Name:  "completion",
-		Usage: "print the script that completes twok's commands in a shell",
-		Description: `The packages and "make install" put the scripts in place. By hand:
+		Usage: "print a shell completion script",
+		Description: `The packages and "make install" install these scripts. To load one manually:
 
    source <(twok completion bash)
    source <(twok completion zsh)
@@ -66,7 +66,8 @@ func completionCommand() *cli.Command {
 			return err
 		}
 		c.Subcommands = append(c.Subcommands,
-			newCommand(noOptions(printScript), &cli.Command{Name: shell, Usage: "the script for " + shell}))
+			newCommand(noOptions(printScript), &cli.Command{Name: shell, Usage: "print the " +
+				"completion script for " + shell}))
 	}
 	c.Subcommands = append(c.Subcommands, &cli.Command{
 		Name: "words", ArgsUsage: "WORDS...", Hidden: true, SkipFlagParsing: true, HideHelp: true,

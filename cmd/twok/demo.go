@@ -31,33 +31,34 @@ func demoCommand() *cli.Command {
 	o := &demoOptions{etcdRun: "supervise", cut: demo.Cuts[0], rounds: 1, claimAfter: 3 * time.Second}
 	return newCommand(o, &cli.Command{
 		Name:  demoName,
-		Usage: "show a failover and the rejoin on a real etcd pair on loopback",
-		Description: `It starts two etcds, their agents and a store, and clients that write all the time.
-Then it partitions the sites, heals the link, and looks for every acknowledged write at both
-members.
+		Usage: "demonstrate a failover and rejoin with a real etcd pair on this machine",
+		Description: `Starts two etcd members, their agents, a store, and clients that write continuously.
+The demo then partitions the sites, restores the link, and verifies that both members have every
+acknowledged write.
 
    twok demo --fast --claim-after 1s --cut kill-leader --rounds 3 --json
    twok demo --takeover live
 
-It takes the etcd in PATH. If there is none, or --etcd-version asks for another one, it takes
-etcd-LINE in PATH or one that a checkout has built. In a checkout (or with TWOK_ROOT) it builds one.
+The demo uses the etcd in PATH. If there is none, or it does not match --etcd-version, the demo
+looks for etcd-VERSION in PATH or for a binary built from a twok checkout. In a checkout (or with
+TWOK_ROOT), it builds one if necessary.
 
 Cuts:
-link                 nothing passes between the sites
-kill-leader          the etcd and the agent of the member that leads are killed, and started later
-kill-follower        the same at the other site
-one-way-to-leader    what is sent to the leader stalls
-one-way-to-follower  what is sent to the follower stalls
-restart-both         everything at both sites is killed, and started at once: no survivor
+link                 block all traffic between the sites
+kill-leader          kill the leader's etcd and agent, and restart them later
+kill-follower        kill the follower's etcd and agent, and restart them later
+one-way-to-leader    stall traffic to the leader
+one-way-to-follower  stall traffic to the follower
+restart-both         kill everything at both sites and restart it immediately; no takeover
 
-The demo and its agents take no setting from the environment.
+The demo and its agents ignore settings in the environment.
 
 Exit codes:
-0    nothing was lost and the pair is whole
+0    no write was lost and the pair is whole
 1    any other error
-2    wrong usage
-3    nobody took over in time, or the pair did not become whole again
-4    the audit found lost or altered keys, unequal hashes or a wrong membership
+2    usage error
+3    no member took over in time, or the pair did not become whole again
+4    the audit found lost or altered keys, mismatched hashes or an incorrect membership
 130  interrupted`,
 	})
 }
@@ -83,25 +84,25 @@ type demoOptions struct {
 
 func (o *demoOptions) settings() setting.Set {
 	return setting.Set{
-		setting.OptionalText(&o.etcd, "etcd", "the `PROGRAM`").Default(strconv.Quote(demoProgram)),
+		setting.OptionalText(&o.etcd, "etcd", "etcd `BINARY` to run").Default(strconv.Quote(demoProgram)),
 		setting.OptionalText(&o.etcdVersion, "etcd-version",
-			"etcd's release `LINE`: 3.5, 3.6 or 3.7; if given, --etcd must be of it").
+			"etcd minor `VERSION`: 3.5, 3.6 or 3.7; if set, --etcd must match it").
 			Default(strconv.Quote(demoLine)),
 		setting.Text(&o.etcdRun, "etcd-run",
-			"`WHO` runs etcd: supervise (its agent) or external (a loop, as a kubelet would)"),
-		setting.Bool(&o.fast, "fast", "etcd with a heartbeat of 20 ms and an election timeout of 200 ms"),
-		setting.Text(&o.cut, "cut", "`KIND` of fault, see above"),
+			"`MODE` of running etcd: supervise (by its agent) or external (a restart loop, like a kubelet)"),
+		setting.Bool(&o.fast, "fast", "run etcd with a 20 ms heartbeat and a 200 ms election timeout"),
+		setting.Text(&o.cut, "cut", "`KIND` of fault to inject; see Cuts above"),
 		setting.Int(&o.rounds, "rounds",
-			"fail and heal the same pair `N` times; with more than one there is no hold-down"),
+			"fail and recover the same pair `N` times; more than one round disables the hold-down"),
 		setting.Duration(&o.claimAfter, "claim-after",
 			"`TIME` that a member waits before it takes over (outside the demo: 20s)"),
 		setting.Duration(&o.headStart, "head-start", "extra `TIME` that the follower waits").
 			Default("500ms, or less with a short claim-after"),
 		setting.Switch(&o.live, "takeover",
-			"restart, or live: the survivor's etcd keeps running", "restart", "live"),
-		arbiterSetting(&o.arbiter, "`URL` of a record that does not exist yet, in a store of yours").
-			Default("a store of the demo's own"),
-		setting.Text(&o.dir, "dir", "empty `DIR` for data, logs and traces, which is kept").
+			"takeover method: restart, or live (the survivor's etcd keeps running)", "restart", "live"),
+		arbiterSetting(&o.arbiter, "`URL` of a record that does not exist yet, in your own store").
+			Default("a store started by the demo"),
+		setting.Text(&o.dir, "dir", "empty `DIR` for data, logs and traces; kept after the demo").
 			Default("a temporary one, kept after a failure"),
 		setting.Bool(&o.json, "json", "print one JSON object at the end; the timeline goes to stderr"),
 		setting.Bool(&o.jsonEvents, "json-events", "print the timeline as JSON lines to stderr"),
@@ -116,8 +117,8 @@ func (o *demoOptions) run(c *cli.Context) error {
 	cfg.Etcd, err = o.findEtcd(c)
 	if errors.Is(err, demo.ErrNoEtcd) {
 		return ui.Hint(ui.WithCode(err, ui.ExitUsage),
-			"install etcd 3.5.20 or later and name it with --etcd, "+
-				"or run `make demo ETCD=LINE` in a checkout of twok")
+			"install etcd 3.5.20 or later and pass it with --etcd, "+
+				"or run `make demo ETCD=VERSION` in a checkout of twok")
 	} else if err != nil {
 		return err
 	}
@@ -132,7 +133,7 @@ func (o *demoOptions) run(c *cli.Context) error {
 		err = os.MkdirAll(cfg.Dir, 0o700)
 	}
 	if err != nil {
-		return ui.Hint(err, "--dir names another directory for the demo's files")
+		return ui.Hint(err, "use --dir to choose another directory for the demo's files")
 	}
 	result, err := demo.Run(c.Context, cfg)
 	if err != nil && c.Context.Err() == nil {
@@ -187,10 +188,10 @@ func (o *demoOptions) config(c *cli.Context) (cfg demo.Config, err error) {
 	case cfg.Rounds < 1:
 		return cfg, ui.UsageError("--rounds is %d: it must be positive", cfg.Rounds)
 	case cfg.ClaimAfter < 2*cfg.Election:
-		return cfg, ui.UsageError("--claim-after %s: at least %s, two election timeouts of etcd",
+		return cfg, ui.UsageError("--claim-after %s: must be at least %s, two election timeouts of etcd",
 			cfg.ClaimAfter, 2*cfg.Election)
 	case cfg.HeadStart < 0 || cfg.HeadStart > cfg.ClaimAfter:
-		return cfg, ui.UsageError("--head-start %s: between 0 and --claim-after", cfg.HeadStart)
+		return cfg, ui.UsageError("--head-start %s: must be between 0 and --claim-after", cfg.HeadStart)
 	}
 	if cfg.Arbiter != "" {
 		if _, err := arbiterRegister(cfg.Arbiter); err != nil {
@@ -204,7 +205,7 @@ func (o *demoOptions) config(c *cli.Context) (cfg demo.Config, err error) {
 		}
 		if len(entries) > 0 {
 			return cfg, ui.Hint(ui.UsageError("--dir %s is not empty", o.dir),
-				"choose a new directory: the demo starts with empty members and deletes nothing of yours")
+				"choose a new directory: the demo starts with empty members and never deletes your files")
 		}
 		cfg.Dir, err = filepath.Abs(o.dir)
 		return cfg, err

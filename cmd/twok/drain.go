@@ -23,28 +23,29 @@ const exitUndrained = 44
 func drainCommand() *cli.Command {
 	return newCommand(&drainOptions{memberOptions: localMember(), wait: time.Minute}, &cli.Command{
 		Name:      "drain",
-		Usage:     "take a member out of service, while the other one continues without downtime",
+		Usage:     "take an etcd member out of service without downtime",
 		ArgsUsage: "MEMBER",
-		Description: `MEMBER is a name or an ID, as etcdctl prints them. The other member
-takes over, and writes continue. Then MEMBER's machine may be switched off for as
-long as you like. Its agent keeps its etcd stopped until twok undrain. Then the member rejoins by
-itself.
+		Description: `Drains an etcd member, not a Kubernetes node. MEMBER is a name or an ID as etcdctl
+prints it. The other member takes over, and writes continue. You can then power off MEMBER's
+machine for as long as you need. Its agent keeps etcd stopped until you run "twok undrain", after
+which the member rejoins automatically.
 
-The other member has the only copy meanwhile: if it is lost, nothing writes until it is back.
+In the meantime, the other member has the only current copy of the data. If it fails, writes stop
+until it is back.
 
-The agents do the work. If this command is interrupted, they finish what has begun, and running it
-again shows how far they are. twok undrain takes it back.
+The agents perform the drain, and finish what they have started even if this command is
+interrupted. Run it again to see their progress, or run "twok undrain" to undo the drain.
 
 Example:
 twok drain --endpoints http://10.0.0.1:2379 --arbiter s3://my-bucket/my-pair etcd-b
 
 Exit codes:
 0      MEMBER is drained
-2      wrong usage
-10-24  an error of the arbiter, as for twok arbiter show
-41     MEMBER is not known
-43     it is not finished
-44     refused: the other member could not take over`,
+2      usage error
+10-24  arbiter error; see "twok arbiter show --help"
+41     MEMBER is unknown
+43     the drain did not complete
+44     refused: the other member cannot take over`,
 	})
 }
 
@@ -89,7 +90,7 @@ func (o *drainOptions) run(c *cli.Context) error {
 	logStep(fmt.Sprintf("%s is out of service; %s leads alone", out.Name, out.Record.Survivor.Name))
 	if !o.json {
 		_, err = fmt.Fprintf(c.App.Writer,
-			"%s is drained: its machine may be switched off; twok undrain lets it rejoin\n",
+			"%s is drained: its machine may be powered off; twok undrain lets it rejoin\n",
 			ui.Printable(out.Name))
 		return err
 	}
@@ -108,26 +109,27 @@ func drainError(out maintain.Outcome, err error) error {
 	}
 	switch {
 	case errors.Is(err, force.ErrMember):
-		return ui.Hint(claimError(err), "give the name or ID that `etcdctl member list` prints, "+
-			"and --endpoints with the client URL of a member that runs")
+		return ui.Hint(claimError(err), "pass the name or ID that `etcdctl member list` prints, "+
+			"and --endpoints with the client URL of a running member")
 	case errors.Is(err, maintain.ErrRefused):
 		return ui.WithCode(err, exitUndrained)
 	case out.End == maintain.MayBegin:
-		return ui.Hint(arbiterError(err), "the agents may still begin: twok undrain takes it back")
+		return ui.Hint(arbiterError(err), "the agents may still begin: twok undrain cancels the drain")
 	case err != nil:
 		return arbiterError(err)
 	case out.End == maintain.Undone:
-		return pending("%s is not drained: somebody took it back, or a member claimed meanwhile",
-			"look at the record with `twok arbiter show`")
+		return pending("%s is not drained: the drain was canceled, or a member claimed meanwhile",
+			"inspect the record with `twok arbiter show`")
 	case out.End == maintain.NotRemoved:
 		return pending("the other member has taken over, and %s is not removed yet",
 			"the other member's agent finishes this as soon as it runs and its member leads; "+
-				"switch nothing off before. Running this command again waits again")
+				"do not power anything off until then. Run this command again to keep waiting")
 	case out.End == maintain.NotBegun:
-		return pending("%s is not drained: no agent began, and this was taken back",
-			"does the other member's agent run, and reach the arbiter? Its /health says what it waits for")
+		return pending("%s is not drained: no agent started the drain, so it was canceled",
+			"check that the other member's agent is running and can reach the arbiter; "+
+				"its /health shows what it is waiting for")
 	case out.End == maintain.AgentRefuses:
-		remedy := "`twok agent --check` on the other member's machine says more"
+		remedy := "for details, run `twok agent --check` on the other member's machine"
 		if r := failover.None; r.UnmarshalText([]byte(out.Why)) == nil {
 			remedy = r.Remedy()
 		}
@@ -142,17 +144,17 @@ func undrainCommand() *cli.Command {
 	return newCommand(&undrainOptions{}, &cli.Command{
 		Name:  "undrain",
 		Usage: "let a drained member rejoin",
-		Description: `The member rejoins as after any failover, as soon as it runs and reaches the other
-one.
+		Description: `The member rejoins as it does after a failover, as soon as it is running and can
+reach the other member.
 
 Example:
 twok undrain
 
 Exit codes:
 0      no member is drained
-2      wrong usage
-10-24  an error of the arbiter, as for twok arbiter show
-43     the member is still being removed: nothing was changed`,
+2      usage error
+10-24  arbiter error; see "twok arbiter show --help"
+43     the member is still being removed; nothing was changed`,
 	})
 }
 
@@ -182,8 +184,8 @@ func (o *undrainOptions) run(c *cli.Context) error {
 		}{was, rec.Generation})
 	case was:
 		_, err = fmt.Fprintln(c.App.Writer,
-			"the drain is taken back: "+
-				"a member that was out rejoins as soon as it runs and reaches the other one")
+			"the drain is canceled: "+
+				"a drained member rejoins as soon as it is running and can reach the other one")
 	default:
 		_, err = fmt.Fprintln(c.App.Writer, "no member was drained")
 	}

@@ -48,7 +48,7 @@ func TestDrainRefuses(t *testing.T) {
 		{"the other one is to leave", with(func(r *arbiter.Record) { r.Leaving = a.MemberId }),
 			append(ends, "b"), exitUndrained, "is being drained"},
 		{"another member in the note", with(func(r *arbiter.Record) { r.WholeMembers = [2]uint64{1, a.MemberId} }), append(ends, "b"), exitUndrained, "is no member of the pair"},
-		{"no agent", whole, append(ends, "b"), exitPending, "no agent began, and this was taken back"},
+		{"no agent", whole, append(ends, "b"), exitPending, "no agent started the drain, so it was canceled"},
 		{"claimed, and no agent", with(func(r *arbiter.Record) { r.Drain, r.Leaving = true, b }), append(ends, "b"), exitPending, "is not removed yet"},
 	} {
 		url, reg := claimStore(t, c.rec)

@@ -35,30 +35,32 @@ func endpointsCommand() *cli.Command {
 			"{ok, node, address, server, slices, problems}, with --remove {deleted}",
 	}.Bind(&cli.Command{
 		Name:  endpointsName,
-		Usage: "send pods to a working kube-apiserver of their own zone",
-		Description: `Run it on each control-plane node, beside twok proxy:
+		Usage: "route pods to a healthy API server in their own zone",
+		Description: `Run this publisher on each control-plane node, alongside "twok proxy":
 
    twok endpoints --server https://127.0.0.1:7445
-   twok endpoints --server https://127.0.0.1:7445 --fallback    # at the witness
+   twok endpoints --server https://127.0.0.1:7445 --fallback    # on the witness node
 
-It keeps an EndpointSlice with zone hints for this node in the Service default/kubernetes. When the
-node's apiserver cannot serve, another server takes its zone. The last ready endpoint always stays.
-The slice stays when the command exits.
+It maintains an EndpointSlice with zone hints for this node in the Service default/kubernetes.
+When the node's API server cannot serve requests, another server takes over its zone. The last
+ready endpoint is never withdrawn. The slice is left in place when the command exits.
 
-Zones take effect when each apiserver has --endpoint-reconciler-type=none. Set that flag only after
-all publishers run, or the Service is empty. docs/endpoints.md has the steps, and the way back.
+Zones take effect once every API server runs with --endpoint-reconciler-type=none. Set that flag
+only after all publishers are running, or the Service will have no endpoints. See
+docs/endpoints.md for the steps and how to revert them.
 
-With --mode observe it prints the objects that it would write. With --check it checks once, prints
-what is wrong and exits. With --remove it deletes the slices of all nodes, if the apiservers fill
-the Service again. --health-listen answers /livez, /readyz, /health and /metrics.
+With --mode observe, it prints the objects that it would write. With --check, it runs its checks
+once, prints any problems, and exits. With --remove, it deletes the slices of all nodes, provided
+that the API servers populate the Service again. --health-listen serves /livez, /readyz, /health
+and /metrics.
 
-Each flag but --check and --remove may also come from the environment, as TWOK_ENDPOINTS_ and its
-name, or from a file in --config-dir.
+Every flag except --check and --remove can also be set as an environment variable with the prefix
+TWOK_ENDPOINTS_, or as a file in --config-dir.
 
 Exit codes:
 0   stopped by a signal; with --check, this node can be published; with --remove, no slice is left
-1   any other error; with --check, there is a problem
-2   wrong usage`,
+1   any other error; with --check, a problem was found
+2   usage error`,
 	})
 }
 
@@ -69,24 +71,24 @@ func endpointsSettings(c *publisher.Config) setting.Set {
 		setting.Parsed(&c.Address, "address", "`IP` that pods connect to", parseAddress, formatAddress).
 			Default("the node's InternalIP"),
 		setting.Int(&c.Port, "port",
-			"`PORT` that pods connect to: the apiserver's, or that of twok proxy"),
+			"`PORT` that pods connect to: the API server's, or that of twok proxy"),
 		setting.Int(&c.APIServerPort, "apiserver-port",
 			"`PORT` in the EndpointSlice and the Endpoints named kubernetes").
-			Default("the one that they have, else --port"),
+			Default("their current port, otherwise --port"),
 		setting.Bool(&c.Fallback, "fallback",
-			"this is the witness: it takes orphaned zones first, and shares no zone"),
+			"mark this node as the witness: it adopts orphaned zones first, and shares no zone"),
 		setting.Text(&c.Witness, "witness",
 			"`NAME` of the witness node; replaces --fallback where all nodes share their settings"),
-		setting.List(&c.Zones, "zones", "`LIST` of zones that have pods and no apiserver"),
-		setting.Text(&c.Server, "server", "`URL` of the API, best the local twok proxy").
+		setting.List(&c.Zones, "zones", "`LIST` of zones that have pods but no API server"),
+		setting.Text(&c.Server, "server", "`URL` of the Kubernetes API, preferably the local twok proxy").
 			Default("the kubeconfig's"),
-		setting.Text(&c.Kubeconfig, "kubeconfig", "`FILE` with the credentials").
-			Default("as kubectl, else the pod's service account"),
+		setting.Text(&c.Kubeconfig, "kubeconfig", "kubeconfig `FILE` with the credentials").
+			Default("the same as kubectl, otherwise the pod's service account"),
 		setting.Text(&c.ServerName, "server-name",
-			"`NAME` in the apiservers' certificates, for --server and the probes"),
+			"`NAME` expected in the API servers' certificates, for --server and the probes"),
 		setting.Duration(&c.ProbeTimeout, "probe-timeout",
-			"`TIME` that a probe may take, longer between distant sites; "+
-				"two failures make the server unready"),
+			"maximum `TIME` for a probe, extended between distant sites; "+
+				"two failures mark the server unready"),
 		setting.Choice(&c.Mode, "mode", "observe (print the objects, and write nothing) or enforce",
 			daemon.Observe, daemon.Enforce),
 	}
@@ -96,7 +98,7 @@ func endpointsSettings(c *publisher.Config) setting.Set {
 func parseAddress(text string) (netip.Addr, error) {
 	address, err := netip.ParseAddr(strings.Trim(text, "[]"))
 	if err != nil && text != "" {
-		return address, errors.New("give an IP address without a port")
+		return address, errors.New("expected an IP address without a port")
 	}
 	return address.Unmap(), nil
 }

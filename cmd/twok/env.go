@@ -100,7 +100,8 @@ func unknownVariables(a *cli.App, c *cli.Command, environ []string,
 		nearest := slices.MinFunc(candidates, func(x, y string) int {
 			return editDistance(strings.ToUpper(name), x) - editDistance(strings.ToUpper(name), y)
 		})
-		problems = append(problems, etcdsettings.Problem{What: name + " is no setting, and is ignored",
+		problems = append(problems, etcdsettings.Problem{What: name + " is not a known setting, " +
+			"and is ignored",
 			Remedy: fmt.Sprintf("remove %s, or correct it: the nearest setting is %s", name, nearest)})
 	}
 	return problems

@@ -25,27 +25,28 @@ func handOverCommand() *cli.Command {
 		Mode: daemon.Enforce, Wait: maintain.HandOverTimeout, Timeout: maintain.HandOverCallTimeout}}
 	return newCommand(o, &cli.Command{
 		Name:  "hand-over",
-		Usage: "before this member's etcd is stopped: let the other member take over, without downtime",
-		Description: `For the ExecStop of etcd's unit or the preStop hook of its pod, beside an agent in
-signal mode. An agent that supervises etcd does the same with --on-stop hand-over.
+		Usage: "let the other member take over without downtime before the local etcd stops",
+		Description: `When the agent runs in signal mode, use this command as the ExecStop of etcd's unit
+or the preStop hook of its pod. In supervise mode, set the agent's --on-stop hand-over instead.
 
-The other member becomes the leader and removes this one. When etcd starts here again, it rejoins
-with its log. So the command first asks this member's agent whether it could rejoin. If not, or if
-the hand-over cannot be made, the command says why and the pair stays as it is. In either case this
-member counts as stopping, and does not take over until etcd's next start, for 30s at most.
+The other member becomes the leader and removes this one. When the local etcd starts again, it
+rejoins with its existing log, so the command first asks the local agent whether the member could
+rejoin. If it could not, or if the hand-over is not possible, the command prints the reason and
+leaves the pair unchanged. In either case, this member is treated as stopping, and does not take
+over until etcd starts again or 30s have passed.
 
-Without --arbiter the agent does the work, and the command needs no other setting. With --arbiter
-it takes the agent's settings from the environment and from --config-dir.
+Without --arbiter, the agent performs the hand-over and no other settings are needed. With
+--arbiter, the command reads the agent's settings from the environment and from --config-dir.
 
 Example, in a drop-in for etcd.service:
 ExecStop=-/usr/bin/twok hand-over
 
 Exit codes:
-0      the other member has taken over, or etcd does not run here
-2      wrong usage
-10-24  an error of the arbiter, as for twok arbiter show
-43     it was not finished in time
-44     refused: this member could not rejoin, or the other one could not take over`,
+0      the other member has taken over, or etcd is not running on this machine
+2      usage error
+10-24  arbiter error; see "twok arbiter show --help"
+43     the hand-over did not complete in time
+44     refused: this member could not rejoin, or the other one cannot take over`,
 	})
 }
 
@@ -59,19 +60,19 @@ type handOverOptions struct {
 
 func (o *handOverOptions) settings() setting.Set {
 	mode := daemon.ModeSetting(&o.Mode)
-	mode.Usage = "the agent's own setting: nothing is handed over unless it is enforce"
+	mode.Usage = "the agent's --mode; a hand-over requires enforce"
 	return append(memberSettings(&o.Members),
 		arbiterSetting(&o.Arbiter, recordUsage).Default("the agent's"),
 		setting.Text(&o.healthListen, "health-listen",
-			"the agent's own setting: an agent that has no local socket is asked there").
+			"the agent's --health-listen, used if the agent has no local socket").
 			Default("none").Normalize(setting.HealthAddresses),
 		configDirSetting(&o.configDir),
 		setting.Text(&o.DataDir, "data-dir",
-			"etcd's data directory: that etcd is stopped once it is removed, so its clients move").
-			Default("that of the one etcd that runs here"),
+			"etcd's data directory; that etcd is stopped after its removal, so its clients fail over").
+			Default("that of the only local etcd"),
 		mode,
 		setting.Duration(&o.Wait, "wait", "how long to wait for the other member's agent"),
-		timeoutSetting(&o.Timeout, "for each call to the arbiter"),
+		timeoutSetting(&o.Timeout, "timeout for each request to the arbiter"),
 		setting.Bool(&o.atShutdown, "at-shutdown",
 			"do nothing unless systemd is shutting the machine down").Typed(),
 		setting.Bool(&o.json, "json", "print one JSON object {handed_over, member, seconds}"))
@@ -112,10 +113,10 @@ func (o *handOverOptions) run(c *cli.Context) error {
 		return ui.WithCode(errors.New(ui.Printable(out.String())), exitUndrained)
 	case out.End != maintain.Done:
 		return ui.Hint(ui.WithCode(errors.New(out.String()), exitPending),
-			"the /health of the other member's agent says what it waits for")
+			"the /health of the other member's agent shows what it is waiting for")
 	default:
 		if err := o.StopRemoved(c.Context, out.ID); err != nil {
-			fmt.Fprintln(c.App.ErrWriter, "etcd exits by itself in a moment:", ui.OneLine(err.Error()))
+			fmt.Fprintln(c.App.ErrWriter, "etcd will exit on its own shortly:", ui.OneLine(err.Error()))
 		}
 	}
 	if o.json {

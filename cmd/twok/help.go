@@ -16,9 +16,9 @@ import (
 func helpCommand() *cli.Command {
 	return newCommand(&helpOptions{}, &cli.Command{
 		Name:      "help",
-		Usage:     "explain a command",
+		Usage:     "show help for a command",
 		ArgsUsage: "[COMMAND...]",
-		Description: `The same as --help after the command:
+		Description: `Equivalent to running the command with --help:
 
    twok help arbiter serve`,
 	})

@@ -55,7 +55,7 @@ func TestMistypedCommandLines(t *testing.T) {
 		"agent etcd --name a":    "put etcd's command after --",
 		"version now --json":     `takes no argument, got "now"`,
 		"drain a --timeout":      "flag needs an argument: -timeout",
-		"wal inspect . --tail x": `--tail is "x": give a whole number`,
+		"wal inspect . --tail x": `--tail is "x": expected an integer`,
 	} {
 		code, out, errs := cliSession(t, strings.Fields(line)...)
 		if code != ui.ExitUsage || out != "" || !strings.Contains(errs, want) {

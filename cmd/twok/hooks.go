@@ -16,9 +16,9 @@ import (
 
 func announceStartCommand() *cli.Command {
 	return hookCommand("announce-start", control.AnnounceStart, agent.HookTimeout,
-		"before etcd is started: let the agent prepare a rejoin, so that the start does not fail",
-		`For the ExecStartPre of etcd's unit, beside an agent with --announced-starts. If this
-member was removed, etcd then waits for the agent, and comes up under its new ID.
+		"let the agent prepare a rejoin before etcd starts, so that the start does not fail",
+		`Use this command as the ExecStartPre of etcd's unit when the agent runs with --announced-starts.
+If this member was removed, etcd then waits for the agent, and starts with its new member ID.
 
 Example, in a drop-in for etcd.service:
 ExecStartPre=-/usr/bin/twok announce-start --data-dir /var/lib/etcd`)
@@ -26,10 +26,10 @@ ExecStartPre=-/usr/bin/twok announce-start --data-dir /var/lib/etcd`)
 
 func awaitRejoinCommand() *cli.Command {
 	return hookCommand("await-rejoin", control.AwaitRejoin, agent.RejoinHookTimeout,
-		"after etcd was started: wait until a member that rejoins is a voter again",
-		`For the ExecStartPost of a unit with Type=notify. etcd says that it is ready while it is
-still a learner, which refuses most requests. The wait ends early if the rejoin is held up, for
-example because the other member is away.
+		"after etcd starts, wait until a rejoining member is a voter again",
+		`Use this command as the ExecStartPost of a unit with Type=notify. etcd reports that it is ready
+while it is still a learner, which rejects most requests. The command returns early if the rejoin
+is blocked, for example because the other member is unavailable.
 
 Example, in a drop-in for etcd.service:
 ExecStartPost=-/usr/bin/twok await-rejoin --data-dir /var/lib/etcd`)
@@ -42,12 +42,12 @@ func hookCommand(name string, call func(ctx context.Context, dataDir string) err
 		Name: name, Usage: usage,
 		Description: description + fmt.Sprintf(`
 
-It waits for %.0fs at most. twok service install puts it into the unit.
+The command waits for at most %.0fs. "twok service install" adds it to the unit.
 
 Exit codes:
-0  the agent has answered, or none runs
-1  the agent could not be asked
-2  wrong usage`, timeout.Seconds()),
+0  the agent responded, or no agent is running
+1  the request to the agent failed
+2  usage error`, timeout.Seconds()),
 	})
 }
 

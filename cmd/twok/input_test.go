@@ -246,7 +246,7 @@ func TestAgentNamesTyposAndNoPassword(t *testing.T) {
 	b, _ := os.ReadFile(log)
 	printed["the log"] = string(b)
 	for where, text := range printed {
-		named := strings.Contains(text, "TWOK_MOD is no setting") && strings.Contains(text, "TWOK_MODE")
+		named := strings.Contains(text, "TWOK_MOD is not a known setting") && strings.Contains(text, "TWOK_MODE")
 		if !named && where != "/metrics" || strings.Contains(text, "s3cr3t") || strings.Contains(text, "SERVICE_HOST") {
 			t.Errorf("%s: want TWOK_MOD with TWOK_MODE, and no password:\n%s", where, text)
 		}
@@ -257,7 +257,7 @@ func TestKeyInPlaceOfItsPath(t *testing.T) {
 	const key = "-----BEGIN PRIVATE KEY-----\nSECRET\n-----END PRIVATE KEY-----\n"
 	refused := func(t *testing.T, origin string, args ...string) {
 		stdout, stderr, code := twok(t, args...)
-		if code != 2 || strings.Contains(stdout+stderr, "SECRET") || !strings.Contains(stderr, origin+" has the text of a key") {
+		if code != 2 || strings.Contains(stdout+stderr, "SECRET") || !strings.Contains(stderr, origin+" contains a key") {
 			t.Errorf("exit %d: %s%s", code, stdout, stderr)
 		}
 	}

@@ -12,14 +12,14 @@ import (
 func installCommand() *cli.Command {
 	return newCommand(noOptions(copyProgram), &cli.Command{
 		Name:      "install",
-		Usage:     "copy this program to a file, for containers that have no cp",
+		Usage:     "copy the twok binary to a file, for containers that have no cp",
 		ArgsUsage: "FILE",
-		Description: `An init container of twok's image puts the program into a volume, and the container
-of etcd's own image runs it from there:
+		Description: `Run this command in an init container with the twok image to copy the binary into a
+shared volume. The etcd container can then run it from there:
 
    twok install /twok/twok
 
-A file that is there is replaced as a whole.`,
+An existing file is replaced atomically.`,
 	})
 }
 

@@ -21,7 +21,7 @@ type joinOptions struct {
 func (o *joinOptions) settings() setting.Set {
 	return setting.Set{
 		setting.Bool(&o.ask, "join",
-			"ask for the arbiter's join token, or read it from standard input").Typed(),
+			"prompt for the arbiter's join token, or read it from standard input").Typed(),
 		setting.Text(&o.file, "join-file", "`FILE` with the arbiter's join token"),
 	}
 }
@@ -53,6 +53,6 @@ func refuseJoinToken(args []string) error {
 	if !slices.ContainsFunc(args, install.HasJoinToken) {
 		return nil
 	}
-	return ui.Hint(ui.UsageError("a join token is a secret, which belongs in no flag or variable"),
-		"give --join alone and paste the token when it is asked for, or give --join-file")
+	return ui.Hint(ui.UsageError("a join token is a secret, and must not be in a flag or variable"),
+		"pass --join without a value and paste the token at the prompt, or use --join-file")
 }

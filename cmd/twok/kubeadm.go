@@ -29,14 +29,14 @@ const kubeadmStepTimeout = 4 * time.Minute
 func kubeadmCommand() *cli.Command {
 	return &cli.Command{
 		Name: "kubeadm", Usage: "protect a kubeadm cluster, with one command on each node",
-		Description: `As root, on each node and in any order:
+		Description: `Run these commands as root on each node. The order of the nodes does not matter.
 
    twok kubeadm install --join
    twok kubeadm check
    twok kubeadm remove
 
-Only the two members of a pair need --join, which asks for the join token that "twok service install
-arbiter" has printed. For another store, give --arbiter and its credentials.`,
+Only the two members of a pair need --join, which prompts for the join token printed by
+"twok service install arbiter". To use another store, pass --arbiter and its credentials.`,
 		Subcommands: []*cli.Command{
 			kubeadmInstallCommand(), kubeadmCheckCommand(), kubeadmRemoveCommand(), kubeadmWatchCommand(),
 		},
@@ -54,29 +54,31 @@ func kubeadmInstallCommand() *cli.Command {
 	}
 	o.Watcher.Named("mode").Typed() // TWOK_MODE is the agent's
 	cmd := newCommand(o, &cli.Command{
-		Name: "install", Usage: "protect this node, or mend what an upgrade has undone",
-		Description: `   twok kubeadm install --join          # two; asks for the arbiter's join token
+		Name: "install", Usage: "protect this node, or restore protection after an upgrade",
+		Description: `   twok kubeadm install --join          # a pair; prompts for the join token
    twok kubeadm install --arbiter s3://my-bucket/my-cluster
    twok kubeadm install --endpoints     # three or five control-plane nodes, with zones
 
-Each node gets the proxy, and its kubelet, controller manager and scheduler are restarted to use it.
-kube-proxy follows when every node has it. A control-plane node also gets the agent if etcd has two
-members, or twok leader if it has more. etcd is not restarted, and no write fails, unless etcd 3.6
-runs with outdated voters (docs/limits.md#upgrades-to-etcd-36). A worker ignores all flags but
---mode, so all nodes can run the same command.
+Installs the proxy, and restarts the node's kubelet, controller manager and scheduler to use it.
+kube-proxy is switched over once every node has the proxy. On a control-plane node, it also
+installs the agent if etcd has two members, or "twok leader" if it has more. etcd is not
+restarted and no write fails, unless etcd 3.6 is running with outdated voters
+(docs/limits.md#upgrades-to-etcd-36). Worker nodes ignore all flags except --mode, so you can run
+the same command on every node.
 
-When a control-plane node is lost, its pods leave their Services, and those that may run twice move.
-StatefulSets and pods with volumes move only with --fence-command: docs/applications.md.
+When a control-plane node is declared lost, its pods are removed from their Services, and those
+that are allowed to run twice are replaced on another node. StatefulSet pods and pods with volumes
+are replaced only with --fence-command; see docs/applications.md.
 
-It checks everything first, and takes its steps back if one does not come up. It can be interrupted
-and repeated, and settings that are not given again stay. An https arbiter gets
-/etc/twok/arbiter-ca.crt and /etc/twok/arbiter-token, if they exist. "twok service install" changes
-any other setting afterwards.
+The command runs all checks first, and rolls back its steps if one of them fails. It is safe to
+interrupt and to run again; settings that you omit keep their values. Use "twok service install"
+to change any other setting afterward.
 
+` + arbiterAccessHelp + `
 Exit codes:
-0   this node has its services
-1   a check refused, a step failed, or any other error
-2   wrong usage`,
+0   the services are installed on this node
+1   a check or a step failed, or any other error
+2   usage error`,
 	})
 	cmd.Action = interruptible(cmd.Action) // cancelOnSignal leaves out any command named install
 	return cmd
@@ -97,11 +99,11 @@ func (o *kubeadmInstallOptions) settings() (own setting.Set) {
 	return slices.Concat(own, o.join.settings(), setting.Set{
 		o.Agent.Named("weight"),
 		setting.Bool(&o.Endpoints, "endpoints",
-			"also send pods to the apiserver of their zone; each apiserver restarts once").Typed(),
+			"also route pods to the API server in their zone; restarts each API server once").Typed(),
 		setting.Bool(&o.NoEndpoints, "no-endpoints",
-			"take --endpoints back; this apiserver restarts once").Typed(),
+			"undo --endpoints; restarts this node's API server once").Typed(),
 		setting.Text(&o.Witness, "witness", "`NAME` of the control-plane node at the third site, "+
-			"which leads last and adopts zones first"),
+			"which is the last choice as etcd leader and the first to adopt zones"),
 	}, o.Watcher, o.kubeadmOutput.settings(&o.Wait))
 }
 
@@ -109,19 +111,21 @@ func (o *kubeadmInstallOptions) settings() (own setting.Set) {
 func watcherSettings(c *watch.Config) setting.Set {
 	s := &c.Loss
 	return setting.Set{
-		setting.Choice(&s.Mode, "mode", "what the watcher does about a lost node: off, observe (log "+
-			"what would be done) or enforce", daemon.Off, daemon.Observe, daemon.Enforce),
+		setting.Choice(&s.Mode, "mode", "how the watcher handles a lost node: off, "+
+			"observe (log what would be done) or enforce", daemon.Off, daemon.Observe, daemon.Enforce),
 		setting.Parsed(&s.EvictAfter, "evict-after", "`TIME` from the loss of a control-plane node "+
-			"until its pods that may run twice are replaced, or never",
+			"until its pods that are allowed to run twice are replaced, or never",
 			parseEvictAfter, formatEvictAfter),
-		setting.Text(&s.FenceCommand, "fence-command", "absolute `PATH` of a program that is given "+
-			"the name of a lost node, and exits with 0 when that node is off"),
-		setting.Text(&s.PowerOnCommand, "power-on-command", "absolute `PATH` of a program that is "+
-			"given the name of a fenced node when its pods have moved, and switches it on"),
-		setting.Duration(&s.FenceTimeout, "fence-timeout", "`TIME` after which either program is killed").
+		setting.Text(&s.FenceCommand, "fence-command", "absolute `PATH` of a program that fences a "+
+			"lost node; it receives the node name, and exits with 0 once the node is powered off"),
+		setting.Text(&s.PowerOnCommand, "power-on-command", "absolute `PATH` of a program that powers "+
+			"on a fenced node after its pods have moved; it receives the node name"),
+		setting.Duration(&s.FenceTimeout, "fence-timeout",
+			"`TIME` after which the fence or power-on command is killed").
 			Positive(),
-		setting.Parsed(&c.PreferPods, "prefer-pods", "label `SELECTOR`, such as role=primary; the site "+
-			"with most of these pods wins a partition of a pair", facts.ParseSelector, strings.Clone).
+		setting.Parsed(&c.PreferPods, "prefer-pods", "label `SELECTOR`, such as role=primary; when a "+
+			"pair is partitioned, "+
+			"the site with the most matching pods takes over", facts.ParseSelector, strings.Clone).
 			Once("one selector"),
 	}
 }
@@ -132,7 +136,7 @@ func parseEvictAfter(text string) (time.Duration, error) {
 	}
 	d, err := setting.ParseDuration(text)
 	if err != nil || d <= 0 {
-		return 0, errors.New("give a time such as 15s, or never")
+		return 0, errors.New("expected a duration such as 15s, or never")
 	}
 	return d, nil
 }
@@ -146,7 +150,7 @@ func formatEvictAfter(d time.Duration) string {
 
 func (o *kubeadmInstallOptions) run(c *cli.Context) error {
 	if o.Endpoints && o.NoEndpoints {
-		return ui.UsageError("give either --endpoints or --no-endpoints")
+		return ui.UsageError("pass either --endpoints or --no-endpoints")
 	}
 	o.JoinToken = o.join.source(c)
 	o.Log = c.App.ErrWriter
@@ -161,8 +165,8 @@ type kubeadmOutput struct{ print, json bool }
 
 func (o *kubeadmOutput) settings(wait *time.Duration) setting.Set {
 	return setting.Set{
-		setting.Bool(&o.print, "print", "show the plan, and change nothing").Typed(),
-		setting.Duration(wait, "wait", "`TIME` that each step has to come up").Positive(),
+		setting.Bool(&o.print, "print", "show the plan without changing anything").Typed(),
+		setting.Duration(wait, "wait", "maximum `TIME` to wait for each step").Positive(),
 		setting.Bool(&o.json, "json", "print one JSON object {node, role, steps, next}"),
 	}
 }
@@ -202,17 +206,18 @@ func kubeadmRemoveCommand() *cli.Command {
 	o := &kubeadmRemoveOptions{}
 	o.Wait = kubeadmStepTimeout
 	return newCommand(o, &cli.Command{
-		Name: "remove", Usage: "take back what twok kubeadm install did on this node",
+		Name: "remove", Usage: "undo twok kubeadm install on this node",
 		Description: `   twok kubeadm remove
 
-Run it on each node, in any order. It restores the kubeconfigs and the cluster's objects, restarts
-their clients, and removes the services with their settings and secrets. etcd is not restarted. It
-refuses while a member of the pair is out. It can be repeated, and names what stays.
+Run this command on each node, in any order. It restores the kubeconfig files and the cluster
+objects, restarts the components that use them, and removes the services with their settings and
+secrets. etcd is not restarted. The command refuses while a member is out of the pair. It lists
+anything that it leaves in place, and is safe to run again.
 
 Exit codes:
-0   nothing is left that it can remove
+0   everything that can be removed was removed
 1   refused, or any other error
-2   wrong usage`,
+2   usage error`,
 	})
 }
 
@@ -223,7 +228,7 @@ type kubeadmRemoveOptions struct {
 
 func (o *kubeadmRemoveOptions) settings() setting.Set {
 	return append(o.kubeadmOutput.settings(&o.Wait),
-		setting.Bool(&o.Force, "yes", "remove it even if the cluster needs it now, or does not answer").
+		setting.Bool(&o.Force, "yes", "remove twok even if the cluster needs it or does not respond").
 			Typed())
 }
 
@@ -237,18 +242,18 @@ func (o *kubeadmRemoveOptions) run(c *cli.Context) error {
 
 func kubeadmCheckCommand() *cli.Command {
 	return newCommand(&kubeadmCheckOptions{}, &cli.Command{
-		Name: "check", Usage: "say what is protected, on this node and in the cluster",
+		Name: "check", Usage: "check whether this node and the cluster are protected",
 		Description: `   twok kubeadm check
-   twok kubeadm check --wait 5m     # after the installation, a reboot or an upgrade
-   twok kubeadm check --may-stop b  # may the node b go down now?
+   twok kubeadm check --wait 5m     # after an installation, a reboot or an upgrade
+   twok kubeadm check --may-stop b  # is it safe to shut down node b?
 
-It finds who bypasses the proxy by the connections that are open, and says for each failed check
-what mends it. A control-plane node also shows what the other nodes report. It changes nothing.
+Inspects open connections to find clients that bypass the proxy, and prints a fix for each failed
+check. On a control-plane node, it also shows what the other nodes report. It changes nothing.
 
 Exit codes:
-0   no check fails; there may be warnings
-1   a check fails, or any other error
-2   wrong usage`,
+0   no check failed; there may be warnings
+1   a check failed, or any other error
+2   usage error`,
 	})
 }
 
@@ -269,7 +274,7 @@ func (o *kubeadmCheckOptions) settings() setting.Set {
 // parseNodeName keeps a script with an empty variable from getting a yes.
 func parseNodeName(text string) (string, error) {
 	if strings.TrimSpace(text) == "" {
-		return "", errors.New("give the name of a node")
+		return "", errors.New("expected the name of a node")
 	}
 	return strings.TrimSpace(text), nil
 }
@@ -294,7 +299,7 @@ func kubeadmWatchCommand() *cli.Command {
 		Defaults: watch.Defaults,
 		Settings: func(c *config) setting.Set {
 			return append(setting.Set{setting.Duration(&c.Interval, "interval",
-				"`TIME` between two rounds; at least 0.1s for each node").Positive()},
+				"`TIME` between rounds of checks; at least 0.1s per node").Positive()},
 				watcherSettings(c)...)
 		},
 		New: func(_ context.Context, cfg config, p daemon.Process,
@@ -308,17 +313,18 @@ func kubeadmWatchCommand() *cli.Command {
 			}}},
 		JSONUsage: "with --check: " + kubeadmReportUsage,
 	}.Bind(&cli.Command{
-		Name: "watch", Usage: "the service that twok kubeadm install leaves on each node",
+		Name: "watch", Usage: "run the watcher, which twok kubeadm install sets up on each node",
 		Description: `   twok kubeadm watch --health-listen :7383
 
-It repeats the checks for /health and /metrics, and reports them in an annotation of its Node. It
-lets kube-proxy use the proxy while every node has one, also after kubeadm upgrade. With --endpoints
-it restarts the apiserver once, when all nodes are ready for that. When a control-plane node is
-lost, it keeps applications working: docs/applications.md.
+The watcher runs the checks periodically, and reports the results at /health and /metrics and in
+an annotation on its Node. It keeps kube-proxy pointed at the proxy as long as every node has
+one, even after "kubeadm upgrade". If twok was installed with --endpoints, it restarts the API
+server once, when all nodes are ready for that. When a control-plane node is declared lost, it
+replaces that node's pods and can fence the node; see docs/applications.md.
 
 Exit codes:
 0   stopped by a signal
 1   any other error
-2   wrong usage`,
+2   usage error`,
 	})
 }

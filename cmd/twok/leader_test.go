@@ -33,7 +33,7 @@ func TestLeaderRefusesBadSettings(t *testing.T) {
 		{2, "belong together", []string{"--user", "root"}},
 		{2, "--hold is 0s", []string{"--hold", "0s"}},
 		{2, "--mode", []string{"--mode", "on"}},
-		{2, "--json goes with --check", []string{"--json"}},
+		{2, "--json requires --check", []string{"--json"}},
 		{1, "--password-file", []string{"--user", "root", "--password-file", missing}},
 		{1, "--peer-ca", []string{"--peer-ca", missing}},
 		{1, "start etcd, or correct --client-url", []string{"--check"}},
@@ -89,7 +89,7 @@ func TestLeaderCheckAndStatus(t *testing.T) {
 	if !r.OK || r.Leader == "" || strings.Count(states, " ok;") != 6 {
 		t.Errorf("%+v", r)
 	}
-	shows(status.Together, 0, `^. leads, and all 3 voters take writes.\n.* with 1 of them down`)
+	shows(status.Together, 0, `^. leads, and all 3 voters accept writes.\n.* with 1 of them down`)
 
 	nodes[2].Kill()
 	shows(status.Unclear, 1, `^[ab] leads. No answer from c.`)

@@ -34,32 +34,37 @@ func lostWritesCommand() *cli.Command {
 	o := &lostWritesOptions{}
 	o.timeout = 5 * time.Minute
 	return newCommand(o, &cli.Command{
-		Name: "lost-writes",
-		Usage: "list the writes that a forced claim gave up, from the directory " +
-			"that was set aside",
-		Description: `After a forced claim the overridden survivor's directory is set aside whole
-(member.set-aside-…). This command lists what is in it that the other history does not have: keys,
-revisions, old and new values, leases. It changes nothing, in the directory or at the endpoints. If
-the log holds writes that the database does not have yet, the command works on a copy of the
-database in $TMPDIR, which is gone when the command exits. See docs/tasks/lost-writes.md.
+		Name:  "lost-writes",
+		Usage: "list the writes that a forced claim discarded, from the set-aside directory",
+		Description: `After a forced claim, the overridden survivor's entire member directory is set aside
+as member.set-aside-…. This command lists the writes in it that the other history lacks: keys,
+revisions, old and new values, and leases. It changes nothing in the directory or at the
+endpoints. If the log contains writes that are not in the database yet, the command works on a
+copy of the database in $TMPDIR, and deletes the copy on exit. See docs/tasks/lost-writes.md.
 
-The same happens if the store forgets a claim. The agent then reports that writes may be lost, until
-you run this command with --acknowledge.
+A directory is also set aside if the store loses a claim. The agent then reports that writes may
+be lost until you run this command with --acknowledge.
 
-The point where the histories forked comes from one of
-  --arbiter URL       the record's history
-  --fork INDEX/TERM   the fork of the claim that overrode it, as shown by twok arbiter history
-  --against DIR       the other side's data directory, its etcd stopped
+One of these flags determines where the histories forked:
+  --arbiter URL       the history in the record
+  --fork INDEX/TERM   the fork of the overriding claim, as shown by "twok arbiter history"
+  --against DIR       the other member's data directory; its etcd must be stopped
 
-With --endpoints each key's present value is read from the survivor, and is:
-  lost        not written since the fork; replaying brings it back
-  same        it has this value now
-  superseded  the survivor's history has written it since
+With --endpoints, each key is compared with its current value on the survivor, and marked as:
+  lost        not written since the fork; replaying the write restores it
+  same        the survivor has the same value
+  superseded  written on the survivor since the fork
 
-Exit codes: 0 listed, also when nothing is lost; 2 wrong usage; 10-24 an error of the arbiter, as
-for twok arbiter show; 30 no member directory or WAL there; 31 damaged; 32 the fork cannot be
-determined, or the directory was not overridden; 33 etcd runs on it; 34 the endpoints could not be
-read; 1 anything else.`,
+Exit codes:
+0      the writes were listed, or none were lost
+1      any other error
+2      usage error
+10-24  arbiter error; see "twok arbiter show --help"
+30     no member directory or WAL was found
+31     damaged database or WAL
+32     the fork cannot be determined, or the directory was not overridden
+33     etcd is running on the directory
+34     the endpoints could not be read`,
 	})
 }
 
@@ -77,18 +82,18 @@ func (o *lostWritesOptions) settings() setting.Set {
 		setting.Text(&o.dataDir, "data-dir", "the `DIR` that was set aside, or a data directory").
 			Required(),
 		arbiterSetting(&o.arbiter, "the arbiter's `URL`"),
-		setting.Text(&o.fork, "fork", "`INDEX/TERM` of the other history's first own entry"),
+		setting.Text(&o.fork, "fork", "`INDEX/TERM` of the other history's first diverging entry"),
 		setting.Text(&o.against, "against", "the other member's data `DIR`"),
-		endpointsSetting(&o.members, "client `URL`s of the survivor; may be given several times"),
+		endpointsSetting(&o.members, "client `URL`s of the survivor; may be repeated"),
 	}, credentialSettings(&o.members), setting.Set{
 		timeoutSetting(&o.timeout, "give up after this `TIME`"),
 		setting.Bool(&o.json, "json", "print one JSON object"),
 		setting.Bool(&o.script, "script",
-			"print a script of etcdctl transactions that brings the keys back, to review and run"),
+			"print a script of etcdctl transactions that restores the keys, to review and run"),
 		setting.Bool(&o.overwriteConflicts, "overwrite-conflicts",
 			"let the script overwrite superseded keys too"),
 		setting.Bool(&o.acknowledge, "acknowledge",
-			"list nothing, and end the agent's report that writes may be lost").Typed(),
+			"clear the agent's report that writes may be lost, instead of listing them").Typed(),
 		o.settingsFileSetting(),
 	})
 }
@@ -106,10 +111,10 @@ func (o *lostWritesOptions) complete(c *cli.Context, settings setting.Set) error
 
 func (o *lostWritesOptions) run(c *cli.Context) error {
 	if o.json && o.script {
-		return ui.UsageError("--json and --script exclude each other")
+		return ui.UsageError("--json and --script are mutually exclusive")
 	}
 	if o.overwriteConflicts && !o.script {
-		return ui.UsageError("--overwrite-conflicts goes with --script")
+		return ui.UsageError("--overwrite-conflicts requires --script")
 	}
 	if o.acknowledge {
 		return o.endReport(c)
@@ -141,18 +146,18 @@ func (o *lostWritesOptions) run(c *cli.Context) error {
 
 func (o *lostWritesOptions) endReport(c *cli.Context) error {
 	if o.script {
-		return ui.UsageError("--acknowledge and --script exclude each other")
+		return ui.UsageError("--acknowledge and --script are mutually exclusive")
 	}
 	ended, err := lossnote.Acknowledge(o.dataDir)
 	switch {
 	case err != nil:
-		return ui.Hint(err, "run it as root at the member, with the --data-dir that twok status names")
+		return ui.Hint(err, "run it as root on the member, with the --data-dir that twok status shows")
 	case o.json:
 		return ui.PrintJSON(c.App.Writer, map[string]int{"acknowledged": len(ended)})
 	case len(ended) == 0:
 		_, err = fmt.Fprintln(c.App.Writer, "no report of lost writes is open for", o.dataDir)
 	default:
-		_, err = fmt.Fprintln(c.App.Writer, "acknowledged; the data are kept until you delete them")
+		_, err = fmt.Fprintln(c.App.Writer, "acknowledged; the data is kept until you delete it")
 	}
 	return err
 }
@@ -163,7 +168,7 @@ func (o *lostWritesOptions) forkSources(ctx context.Context) (lostwrites.Sources
 	var s lostwrites.Sources
 	switch {
 	case o.fork != "" && o.against != "":
-		return s, ui.UsageError("--fork and --against exclude each other")
+		return s, ui.UsageError("--fork and --against are mutually exclusive")
 	case o.fork != "":
 		p, err := parsePosition(o.fork)
 		s.At = &p
@@ -173,8 +178,7 @@ func (o *lostWritesOptions) forkSources(ctx context.Context) (lostwrites.Sources
 		return s, nil
 	case o.arbiter == "":
 		return s, ui.Hint(ui.UsageError("twok lost-writes needs --arbiter, --fork or --against"),
-			"where the two histories part must come from one of them; see `twok lost-writes "+
-				"--help`")
+			"one of them must determine where the histories forked; see `twok lost-writes --help`")
 	}
 	reg, err := arbiterRegister(o.arbiter)
 	if err != nil {
@@ -215,15 +219,14 @@ func (o *lostWritesOptions) compare(ctx context.Context, c *cli.Context,
 	switch {
 	case errors.Is(err, lostwrites.ErrOtherCluster):
 		return ui.Hint(ui.WithCode(err, exitNotCompared),
-			"give the --endpoints of the pair that this "+
-				"directory belonged to")
+			"pass the --endpoints of the pair that this directory belonged to")
 	case err != nil:
 		probeCtx, cancel := context.WithTimeout(c.Context, time.Second)
 		defer cancel()
 		err = errors.Join(err, etcdapi.WrongScheme(probeCtx, urls[0]))
 		return ui.Hint(ui.WithCode(err, exitNotCompared),
-			"check --endpoints, certificates and user; without --endpoints the list is made all "+
-				"the same")
+			"check --endpoints, certificates and user; without --endpoints the writes are listed, "+
+				"but not compared")
 	}
 	return nil
 }
@@ -231,11 +234,10 @@ func (o *lostWritesOptions) compare(ctx context.Context, c *cli.Context,
 func lostWritesError(err error) error {
 	switch {
 	case errors.Is(err, walsurgery.ErrNoSpace):
-		return ui.Hint(err, "set TMPDIR to a directory with more room")
+		return ui.Hint(err, "set TMPDIR to a directory with more free space")
 	case errors.Is(err, lostwrites.ErrNoMember), errors.Is(err, walsurgery.ErrNoWAL):
 		return ui.Hint(ui.WithCode(err, exitNoWAL),
-			"give the member.set-aside-… directory beside etcd's "+
-				"member directory")
+			"pass the member.set-aside-… directory next to etcd's member directory")
 	case errors.Is(err, lostwrites.ErrNoDatabase), errors.Is(err, member.ErrDatabase),
 		errors.Is(err, member.ErrInconsistent):
 		return ui.Hint(ui.WithCode(err, exitDamaged),
@@ -243,20 +245,19 @@ func lostWritesError(err error) error {
 				"shows what its WAL holds")
 	case errors.Is(err, walsurgery.ErrCorrupt), errors.Is(err, walsurgery.ErrUnexpectedFormat):
 		return ui.Hint(ui.WithCode(err, exitDamaged),
-			"keep the directory as it is; its database may be "+
-				"whole: `etcdutl snapshot restore --skip-hash-check` on a copy of snap/db shows the "+
-				"keys")
+			"keep the directory as it is; its database may be intact: "+
+				"`etcdutl snapshot restore --skip-hash-check` on a copy of snap/db shows the keys")
 	case errors.Is(err, lostwrites.ErrSameHistory):
 		return ui.Hint(ui.WithCode(err, exitForkUnknown),
 			"compare with `twok arbiter history`: is this "+
 				"the directory of the overridden member?")
 	case errors.Is(err, lostwrites.ErrForkUnknown), errors.Is(err, lostwrites.ErrOtherCluster):
 		return ui.Hint(ui.WithCode(err, exitForkUnknown),
-			"give another source: --arbiter, --fork from "+
-				"`twok arbiter history`, or --against the other side's directory")
+			"try another source: --arbiter, --fork from `twok arbiter history`, "+
+				"or --against the other side's directory")
 	case errors.Is(err, lostwrites.ErrInUse):
 		return ui.Hint(ui.WithCode(err, exitDirInUse),
-			"give the directory that was set aside")
+			"pass the directory that was set aside")
 	}
 	return err
 }

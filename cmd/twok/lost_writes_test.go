@@ -149,15 +149,15 @@ func TestLostWrites(t *testing.T) {
 		{[]string{"--data-dir", aside}, ui.ExitUsage, "needs --arbiter"},
 		{[]string{"--fork", at}, ui.ExitUsage, "needs --data-dir"},
 		{[]string{"--data-dir", aside, "--fork", "7"}, ui.ExitUsage, "INDEX/TERM"},
-		{[]string{"--data-dir", aside, "--fork", at, "--against", empty}, ui.ExitUsage, "exclude"},
-		{[]string{"--data-dir", aside, "--fork", at, "--json", "--script"}, ui.ExitUsage, "exclude"},
+		{[]string{"--data-dir", aside, "--fork", at, "--against", empty}, ui.ExitUsage, "mutually exclusive"},
+		{[]string{"--data-dir", aside, "--fork", at, "--json", "--script"}, ui.ExitUsage, "mutually exclusive"},
 		{[]string{"--data-dir", aside, "--fork", at, "--overwrite-conflicts"}, ui.ExitUsage, "--script"},
 		{[]string{"--data-dir", aside, "--fork", at, "--endpoints", endpoint, "--user", "u"}, ui.ExitUsage, "--password-file"},
-		{[]string{"--data-dir", empty, "--fork", at}, exitNoWAL, "hint: give the member.set-aside"},
+		{[]string{"--data-dir", empty, "--fork", at}, exitNoWAL, "hint: pass the member.set-aside"},
 		{[]string{"--data-dir", c.Site("b").DataDir, "--fork", at}, exitDirInUse, "etcd runs"},
 		{[]string{"--data-dir", aside, "--against", empty}, exitNoWAL, "hint:"},
 		{[]string{"--data-dir", aside, "--fork", at, "--endpoints", "http://127.0.0.1:1", "--timeout", "1s"}, exitNotCompared, "hint: check --endpoints"},
-		{[]string{"--data-dir", aside, "--arbiter", unknown}, exitForkUnknown, "hint: give another source"},
+		{[]string{"--data-dir", aside, "--arbiter", unknown}, exitForkUnknown, "hint: try another source"},
 		{[]string{"--data-dir", aside, "--arbiter", "http://127.0.0.1:1/pair"}, exitUnavailable, "hint:"},
 		{[]string{"--data-dir", aside, "--arbiter", "nonsense"}, ui.ExitUsage, "--arbiter"},
 	} {
@@ -167,7 +167,7 @@ func TestLostWrites(t *testing.T) {
 		}
 	}
 	help, _, _ := twok(t, "lost-writes", "--help")
-	for _, want := range []string{"30 no member", "31 damaged", "32 the fork", "34 the endpoints"} {
+	for _, want := range []string{"30     no member", "31     damaged", "32     the fork", "34     the endpoints"} {
 		if !strings.Contains(help, want) {
 			t.Errorf("--help does not say %q", want)
 		}

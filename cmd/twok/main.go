@@ -48,10 +48,11 @@ func app() *cli.App {
 		Name:    "twok",
 		Usage:   "keep etcd and Kubernetes working when a site is lost or the network partitions",
 		Version: release.Version,
-		Description: `Each command's --help lists its exit codes: 0 is success, 2 wrong usage, and 1 an
-error without a code of its own. With --json a result, good or bad, is one JSON value on stdout.
-Without a result, the error and a hint go to stderr. Flags may come before or after arguments.
-Most flags have a variable, which the help shows: --data-dir is TWOK_DATA_DIR.`,
+		Description: `Each command's --help lists its exit codes: 0 means success, 2 a usage error, and 1
+any error without a more specific code. With --json, the result is printed to stdout as one JSON
+value, even if it reports a failure. If there is no result, the error and a hint go to stderr.
+Flags can come before or after arguments. Most flags have an environment variable, shown in the
+help: for example, TWOK_DATA_DIR sets --data-dir.`,
 		Commands: []*cli.Command{
 			agentCommand(),
 			arbiterCommand(),
@@ -119,7 +120,7 @@ func loadSettings(c *cli.Command) {
 		}
 		for _, origin := range settings.DroppedLogins() {
 			fmt.Fprintf(ctx.App.ErrWriter, "twok: warning: the user and password in %s are not used; "+
-				"give --client-cert, or --user and --password-file\n", origin)
+				"pass --client-cert, or --user and --password-file\n", origin)
 		}
 		if before == nil {
 			return nil

@@ -32,7 +32,7 @@ func TestEmergencyInAPod(t *testing.T) {
 		{claim, "", ui.ExitUsage, "--accept-data-loss is required"},
 		{claim + " --accept-data-loss", "", exitDeclined, "not confirmed"},
 		{"forget --accept-data-loss --override-live-survivor", "", exitDeclined, "not confirmed"},
-		{"init --old-arbiter " + url, "", ui.ExitUsage, "goes with --rebind"},
+		{"init --old-arbiter " + url, "", ui.ExitUsage, "requires --rebind"},
 		{claim + " --accept-data-loss", "bbbbbbbbbbbbbbbb\n", 0, "ordered"},
 	} {
 		var out strings.Builder

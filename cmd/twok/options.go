@@ -65,7 +65,7 @@ const recordUsage = "`URL` of the pair's record: " + stores.URLs
 
 // memberSettings declares how the members' client ports are reached.
 func memberSettings(p *clientport.Config) setting.Set {
-	urls := endpointsSetting(p, "client `URL`s of one member or of both, with commas").
+	urls := endpointsSetting(p, "comma-separated client `URL`s of one or both members").
 		Alias("client-url")
 	if p.DefaultToLocal {
 		urls.Default(strconv.Quote(etcdsettings.DefaultClientURL))
@@ -79,15 +79,16 @@ func endpointsSetting(p *clientport.Config, usage string) *setting.Setting {
 
 func credentialSettings(p *clientport.Config) setting.Set {
 	return append(setting.Set{
-		setting.Text(&p.Cert, "client-cert", "certificate for etcd's client ports"),
-		setting.Text(&p.Key, "client-key", "its key"),
-		setting.Text(&p.CA, "client-ca", "the CA of etcd's client ports"),
+		setting.Text(&p.Cert, "client-cert", "client certificate for etcd's client ports"),
+		setting.Text(&p.Key, "client-key", "private key for --client-cert"),
+		setting.Text(&p.CA, "client-ca", "CA certificate for etcd's client ports"),
 	}, p.Account.Settings()...)
 }
 
 // configDirSetting declares the agent's --config-dir for another command; see offerConfigDir.
 func configDirSetting(p *string) *setting.Setting {
-	return setting.Text(p, "config-dir", "`DIR` of the agent's settings; flags win").Default("none")
+	return setting.Text(p, "config-dir",
+		"`DIR` of the agent's settings; flags take precedence").Default("none")
 }
 
 // offerConfigDir sets those settings that were not given and have a file in the agent's

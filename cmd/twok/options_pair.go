@@ -42,7 +42,7 @@ func (o *pairOptions) readSettings(jsonUsage string) setting.Set {
 
 func (o *pairOptions) settingsFileSetting() *setting.Setting {
 	return setting.Text(&o.settingsFile, "settings-file",
-		"`FILE` with the installed agent's settings; flags and variables win").
+		"`FILE` with the installed agent's settings; flags and environment variables take precedence").
 		Default(install.AgentSettingsFile)
 }
 

@@ -18,21 +18,22 @@ import (
 func pauseCommand() *cli.Command {
 	return newCommand(&pauseOptions{duration: 2 * time.Hour}, &cli.Command{
 		Name:  "pause",
-		Usage: "forbid failovers and rejoins for a while, for work on the link or the machines",
-		Description: `While the pair is paused no member takes over and none rejoins. The pair itself
-works as before; if the link or a site is lost, writes stop until the pause ends. The agents read
-the record before they do anything, so it holds at once; their /health shows it within a minute.
+		Usage: "suspend failovers and rejoins during network or machine maintenance",
+		Description: `While the pair is paused, no member takes over or rejoins. etcd keeps serving
+requests, but if the link or a site fails, writes stop until the pause ends. The pause takes
+effect immediately, because the agents read the record before they act. It appears in their
+/health within a minute.
 
-A pause expires, so that nobody forgets it. An agent that restarts measures its time anew.
-Running the command again replaces the pause.
+A pause expires so that it cannot be forgotten. An agent that restarts also restarts its timer
+for the pause. Running the command again replaces the current pause.
 
 Example:
 twok pause --for 30m --reason "new switch at site b"
 
 Exit codes:
 0      the pair is paused
-2      wrong usage
-10-24  an error of the arbiter, as for twok arbiter show`,
+2      usage error
+10-24  arbiter error; see "twok arbiter show --help"`,
 	})
 }
 
@@ -48,14 +49,14 @@ type pauseOptions struct {
 func (o *pauseOptions) settings() setting.Set {
 	return append(o.readSettings(pauseJSONUsage),
 		setting.Duration(&o.duration, "for",
-			"`TIME` after which the pause expires; 0: it stays until twok resume").Typed(),
-		setting.Text(&o.reason, "reason", "`TEXT` that status shows").Typed(),
+			"`TIME` after which the pause expires; 0: pause until twok resume").Typed(),
+		setting.Text(&o.reason, "reason", "`TEXT` to show in twok status").Typed(),
 		o.settingsFileSetting())
 }
 
 func (o *pauseOptions) run(c *cli.Context) error {
 	if o.duration < 0 || o.duration > 0 && o.duration < time.Second {
-		return ui.UsageError("--for is %v: give at least 1s, or 0", o.duration)
+		return ui.UsageError("--for is %v: it must be at least 1s, or 0", o.duration)
 	}
 	note := "paused by " + operator()
 	if o.duration > 0 {
@@ -72,14 +73,14 @@ func (o *pauseOptions) run(c *cli.Context) error {
 func resumeCommand() *cli.Command {
 	return newCommand(&resumeOptions{}, &cli.Command{
 		Name:  "resume",
-		Usage: "end a pause",
+		Usage: "resume failovers and rejoins after a pause",
 		Description: `Example:
 twok resume
 
 Exit codes:
 0      the pair is not paused
-2      wrong usage
-10-24  an error of the arbiter, as for twok arbiter show`,
+2      usage error
+10-24  arbiter error; see "twok arbiter show --help"`,
 	})
 }
 
@@ -110,7 +111,7 @@ func (o *pairOptions) changePause(c *cli.Context, edit maintain.Edit) error {
 			Note   string `json:"note"`
 		}{rec.Pause, rec.Note})
 	}
-	text := "not paused: the agents protect the pair again within some seconds"
+	text := "not paused: the agents protect the pair again within a few seconds"
 	if rec.Pause {
 		text = ui.Printable(rec.Note) +
 			"\nno member takes over, rejoins or is promoted; twok resume ends this"

@@ -49,7 +49,7 @@ func TestProxyRefusesAndChecks(t *testing.T) {
 		{"--servers ,", 2, "needs --servers"},
 		{"--servers a", 2, `--servers: the server "a": it needs a port`},
 		{"--servers a:1 --listen here", 2, "--listen here: write HOST:PORT"},
-		{"--servers a:1 --json", 2, "--json goes with --check"},
+		{"--servers a:1 --json", 2, "--json requires --check"},
 		{"--servers localhost:" + free + " --listen " + free, 2, "it is this proxy itself"},
 		{"--servers a:1 --listen " + taken, 3, "choose another --listen"},
 		{"--check --servers " + good, 0, "clients would go to the etcd at " + taken},

@@ -33,45 +33,59 @@ func serviceKinds() []serviceKind {
 
 func serviceCommand() *cli.Command {
 	installGroup := &cli.Command{Name: "install",
-		Usage: "check a command, and let systemd run it"}
+		Usage: "check a twok command's settings, and install it as a systemd service"}
 	removeGroup := &cli.Command{Name: "remove",
-		Usage: "stop a service and remove its unit; data stay"}
+		Usage: "stop a service and remove its unit; data is kept"}
 	for _, k := range serviceKinds() {
 		installGroup.Subcommands = append(installGroup.Subcommands, k.installCommand())
 		removeGroup.Subcommands = append(removeGroup.Subcommands, k.removeCommand())
 	}
 	return &cli.Command{
 		Name: "service", Usage: "install and remove twok's systemd services",
-		Description: `At the third place, and then at both members:
+		Description: `Install the arbiter at the third site, then the agent on both etcd machines:
 
    twok service install arbiter --host arbiter.example
-   twok service install agent --join     # asks for the join token that the first command prints`,
+   twok service install agent --join     # prompts for the join token from the first command`,
 		Subcommands: []*cli.Command{installGroup, removeGroup},
 	}
 }
+
+// arbiterAccessHelp is part of the help of both commands that install the agent.
+const arbiterAccessHelp = `The installer picks up credentials according to the scheme of --arbiter:
+  https      /etc/twok/arbiter-ca.crt and, without --arbiter-user, /etc/twok/arbiter-token,
+             if they exist and no other files are set
+  s3         all AWS_* variables in this command's environment
+  configmap  KUBECONFIG
+  azblob     the first of AZURE_STORAGE_SAS_TOKEN, AZURE_STORAGE_KEY and
+             AZURE_STORAGE_CONNECTION_STRING that is set
+  gs         the file that GOOGLE_APPLICATION_CREDENTIALS points to
+
+Azure and Google credentials are copied to /etc/twok/arbiter-credentials. Their variables are
+ignored if you pass --arbiter-credentials-file, or if credentials for the same store are already
+installed; use that flag to replace them. HTTP_PROXY, HTTPS_PROXY and NO_PROXY (also in lowercase)
+are saved for every scheme. None of these variables are passed on to etcd.
+`
 
 func agentService() serviceKind {
 	return serviceKind{
 		Service: install.Agent(), command: agentCommand,
 		example: "--arbiter https://arbiter.example:7379/my-pair",
 		about: `
-For a store that "twok service install arbiter" has set up, give only --join and paste its join
-token. That has the store's address, its token and the hash of its CA. The same command at both
-members moves a pair to a new or reinstalled arbiter, and needs no other flag.
+If the store was set up with "twok service install arbiter", pass only --join and paste the join
+token. It contains the store's address, its access token and the hash of its CA. To move a pair
+to a new or reinstalled arbiter, run the same command on both members; no other flag is needed.
 
-The unit is made for the user and the data directory of the etcd that runs here. etcd's own unit
-gets a drop-in that starts etcd again after every exit. etcd is not restarted, unless it is a 3.6
-that runs with outdated voters (docs/limits.md#upgrades-to-etcd-36).
+The unit uses the user and data directory of the running etcd. A drop-in is added to etcd's unit
+to restart etcd whenever it exits. The installation does not restart etcd, unless etcd 3.6 is
+running with outdated voters (docs/limits.md#upgrades-to-etcd-36).
 
-With "-- etcd FLAGS..." the unit is twok-etcd.service, and runs etcd with the variables of etcd's
-own unit, which becomes a second name for it. That restarts etcd, and so does every later change.
+With "-- etcd FLAGS...", the unit is twok-etcd.service. It runs etcd with the environment of
+etcd's original unit, which becomes a second name for it. This restarts etcd, as does every later
+change.
 
-The defaults of --claim-after, --on-stop and --on-loss apply to the first installation only.
-An https arbiter gets /etc/twok/arbiter-ca.crt and /etc/twok/arbiter-token, if they exist. AWS_*,
-KUBECONFIG and the variables for a proxy are taken from this command's environment. etcd does not
-get them. The credentials in AZURE_STORAGE_* or GOOGLE_APPLICATION_CREDENTIALS are copied to
-/etc/twok/arbiter-credentials.
-`,
+The defaults of --claim-after, --on-stop and --on-loss apply only to the first installation.
+
+` + arbiterAccessHelp,
 		defaults: map[string]string{"on-stop": "hand-over", "on-loss": "stop",
 			"claim-after": "5s, or etcd's election timeout if that is longer"},
 		declare: func(o *installOptions) {
@@ -80,12 +94,13 @@ get them. The credentials in AZURE_STORAGE_* or GOOGLE_APPLICATION_CREDENTIALS a
 			o.Settings = append(o.Settings,
 				setting.Text(new(string), "arbiter-ca-file", "`FILE` with the arbiter's CA"),
 				setting.Text(new(string), "arbiter-token-file", "`FILE` with the arbiter's token"),
-				setting.Text(new(string), "arbiter-user", "`NAME` of a user of the arbiter"),
+				setting.Text(new(string), "arbiter-user", "user `NAME` for the arbiter"),
 				setting.Text(new(string), "arbiter-password-file", "`FILE` with that user's password"),
-				setting.Text(new(string), "arbiter-cert-file", "`FILE` with a certificate for the arbiter"),
-				setting.Text(new(string), "arbiter-key-file", "`FILE` with its key"),
+				setting.Text(new(string), "arbiter-cert-file",
+					"`FILE` with a client certificate for the arbiter"),
+				setting.Text(new(string), "arbiter-key-file", "`FILE` with that certificate's key"),
 				setting.Text(new(string), "arbiter-credentials-file",
-					"`FILE` with a SAS or an account key of Azure, or with a service account's key of Google"),
+					"`FILE` with an Azure SAS or account key, or a Google service account key"),
 				setting.Bool(new(bool), "arbiter-use-proxy", "reach an https arbiter through HTTPS_PROXY"))
 		},
 	}
@@ -105,9 +120,10 @@ func arbiterService() serviceKind {
 		},
 		example: "--host arbiter.example",
 		about: `
-Unless others are given, it makes a CA, a certificate and a token, and prints a join token for the
-two members. A new --host gets a new certificate from the same CA, so the members need no change.
-Run it again to renew that certificate, and the CA, in their last 90 days or after they expired.
+Unless you provide your own, the command generates a CA, a certificate and a token, and prints a
+join token for the two members. For a new --host, it issues a new certificate from the same CA,
+so the members need no change. Run the command again to renew the certificate and the CA, within
+90 days of their expiry or after it.
 `,
 		declare: func(o *installOptions) {
 			o.notStored = append(o.notStored, setting.StrictList(&o.Hosts, "host",

@@ -23,17 +23,18 @@ func (k serviceKind) installCommand() *cli.Command {
 		Name: k.Name, Usage: own.Usage, ArgsUsage: own.ArgsUsage,
 		Description: fmt.Sprintf(`   twok service install %s %s
 
-Runs the command's check, writes the settings to %s, starts the unit
-%s, and waits until it works. Nothing is installed if the check refuses.
+Runs the service's checks, writes its settings to %s, starts
+%s, and waits until it is ready. Nothing is installed if a check fails.
 
-It can be repeated. Settings that are not given again stay, and an empty text removes one. The
-service is restarted only if its settings, its unit or the program have changed. Tokens, passwords
-and files from a home or temporary directory are copied to %s, secrets with mode 0600.
+The command is safe to run again. Settings that you omit keep their values, and an empty value
+removes a setting. The service is restarted only if its settings, its unit or the binary changed.
+Tokens, passwords, and files in a home or temporary directory are copied to %s.
+Secrets are written with mode 0600.
 %s
 Exit codes:
-0   the service works
-1   the check refused, the service does not work yet, or any other error
-2   wrong usage`, k.Name, k.example, k.SettingsFile, k.UnitName(),
+0   the service is ready
+1   a check failed, the service is not ready yet, or any other error
+2   usage error`, k.Name, k.example, k.SettingsFile, k.UnitName(),
 			path.Dir(k.SettingsFile), k.about),
 	})
 	cmd.Action = interruptible(cmd.Action) // cancelOnSignal leaves out any command named agent
@@ -75,14 +76,14 @@ func (k serviceKind) installOptions() *installOptions {
 
 func (o *installOptions) settings() setting.Set {
 	return slices.Concat(o.Settings, o.notStored, setting.Set{
-		setting.Bool(&o.print, "print", "show what would be written and run, and change nothing").Typed(),
-		setting.Bool(&o.SkipCheck, "skip-check", "install without the check").Typed(),
-		setting.Bool(&o.Yes, "yes", "answer each question with yes").Typed(),
-		setting.Text(&o.RunAs, "run-as", "the service's `USER`").
-			Default("etcd's for the agent and the leader; else as before, or as --print shows"),
-		setting.Duration(&o.Wait, "wait", "`TIME` to wait until the service works; 0: do not wait"),
+		setting.Bool(&o.print, "print", "show what would be written and run; change nothing").Typed(),
+		setting.Bool(&o.SkipCheck, "skip-check", "install without running the checks").Typed(),
+		setting.Bool(&o.Yes, "yes", "answer yes to all prompts").Typed(),
+		setting.Text(&o.RunAs, "run-as", "`USER` to run the service as").
+			Default("etcd's user for agent and leader; otherwise unchanged, or as --print shows"),
+		setting.Duration(&o.Wait, "wait", "`TIME` to wait until the service is ready; 0: do not wait"),
 		setting.Bool(&o.json, "json",
-			"print one JSON object {unit, changed, state, next}, of an arbiter also with join_token"),
+			"print one JSON object {unit, changed, state, next}, plus join_token for an arbiter"),
 	})
 }
 
@@ -108,7 +109,7 @@ func (o *installOptions) run(c *cli.Context) error {
 	if missing, ok := errors.AsType[install.MissingSetting](err); ok {
 		hint := fmt.Sprintf("for example: %s %s", command, o.kind.example)
 		if o.notStored.Named("join") != nil {
-			hint += "; or give --join, and paste the join token of `twok service install arbiter`"
+			hint += "; or pass --join, and paste the join token of `twok service install arbiter`"
 		}
 		return ui.Hint(ui.UsageError("%s needs --%s", command, missing.Name), hint)
 	}

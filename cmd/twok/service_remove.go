@@ -15,13 +15,14 @@ func (k serviceKind) removeCommand() *cli.Command {
 		Name: k.Name, Usage: "stop " + k.UnitName() + " and remove it",
 		Description: fmt.Sprintf(`   twok service remove %s
 
-It can be repeated. No data are deleted. The settings and secrets in %s stay
-unless --purge is given, so "twok service install %[1]s" needs no flags the next time.
+The command is safe to run again, and deletes no data. Unless you pass --purge, the settings and
+secrets in %s are kept, so "twok service install %[1]s"
+needs no flags the next time.
 
 Exit codes:
-0   the service is not installed any more
+0   the service was removed, or was not installed
 1   refused, or any other error
-2   wrong usage`, k.Name, path.Dir(k.SettingsFile)),
+2   usage error`, k.Name, path.Dir(k.SettingsFile)),
 	})
 	cmd.Action = interruptible(cmd.Action) // cancelOnSignal leaves out any command named agent
 	return cmd
@@ -35,10 +36,10 @@ type removeOptions struct {
 
 func (o *removeOptions) settings() setting.Set {
 	return setting.Set{
-		setting.Bool(&o.print, "print", "show what would be run, and change nothing").Typed(),
+		setting.Bool(&o.print, "print", "show what would be run; change nothing").Typed(),
 		setting.Bool(&o.Purge, "purge", "also delete the settings, and the secrets that twok wrote").
 			Typed(),
-		setting.Bool(&o.Force, "yes", "remove it even if etcd needs it now").Typed(),
+		setting.Bool(&o.Force, "yes", "remove the service even if etcd needs it").Typed(),
 	}
 }
 
@@ -53,7 +54,7 @@ func (o *removeOptions) run(c *cli.Context) error {
 	if err := o.service.Remove(c.Context, o.RemoveOptions); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(c.App.Writer, "The %s's service is removed. No data were deleted.\n",
+	_, err := fmt.Fprintf(c.App.Writer, "The %s's service is removed. No data was deleted.\n",
 		o.service.Name)
 	return err
 }

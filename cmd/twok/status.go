@@ -20,30 +20,35 @@ func statusCommand() *cli.Command {
 	o.timeout = 2 * time.Second
 	return newCommand(o, &cli.Command{
 		Name:  "status",
-		Usage: "show the whole pair: its members, its agents and its record",
-		Description: `It asks what it reaches, changes nothing, and says what did not answer. One endpoint
-is enough: the other member is found through it. At a member it needs no flag, because it reads the
-installed agent's settings:
+		Usage: "show the status of a pair: its members, their agents and the record",
+		Description: `Queries the members, their agents and the arbiter, and lists any that did not
+respond. It changes nothing. One endpoint is enough to discover the other member. On an etcd
+machine, no flags are needed, because the command reads the installed agent's settings:
 
    twok status
    twok status --endpoints http://10.0.0.1:2379 --arbiter s3://my-bucket/my-pair
    kubectl exec etcd-0 -c etcd -- /twok/twok status
 
-The first sentence says who takes writes now. The second line says what comes next, or what
-a network partition would do. Only its agent knows whether a member is armed. The agents are asked
-at each member's host, at the port of --health-listen. If that port cannot be reached, the report
-that the agent keeps in etcd counts. The checks' warnings and the newest claims follow, as far as
-they fit on one screen; --json has them all.
+The first line shows which members accept writes. The second shows what happens next, or what
+would happen in a network partition. Only a member's agent knows whether it is armed, so the
+command queries each member's host on the --health-listen port. If that port is unreachable, it
+uses the report that the agent stores in etcd. Warnings and recent claims are shown as far as
+they fit on one screen; use --json to see them all.
 
-Of three or more voters it says who leads and who has no leader. Those count as protected while all
-follow one leader.
+For three or more voters, it shows the leader and any members that have no leader. Such a cluster
+counts as protected while all voters follow the same leader.
+
+Exit code 0 does not always mean that you can stop a member: while one is drained, the other
+cannot fail over. In --json, "state" distinguishes "drained" from "together". With --watch, the
+exit code does not reflect the state.
 
 Exit codes:
-0  protected, or one member is drained and the other one takes writes
-1  not protected, or that cannot be seen; also while etcd reports an alarm or an error, while the
-   arbiter of a whole pair cannot be read, and until lost writes are acknowledged
-2  wrong usage
-3  nothing was reached`,
+0  the pair is protected, or one member is drained ("twok drain") and the other accepts writes
+1  the pair is not protected, or its protection is unknown; also after a hand-over until the
+   member has rejoined, while etcd reports an alarm or an error, while a whole pair is paused or
+   its arbiter cannot be read, until lost writes are acknowledged, and for any other error
+2  usage error
+3  no member or agent responded, and no record was read`,
 	})
 }
 
@@ -56,17 +61,18 @@ type statusOptions struct {
 
 func (o *statusOptions) settings() setting.Set {
 	return append(memberSettings(&o.members),
-		arbiterSetting(&o.arbiter, "the arbiter's `URL`").Default("not asked"),
-		setting.Text(&o.agents, "agents", "`HOST:PORT` of the agents' health endpoints, with commas").
+		arbiterSetting(&o.arbiter, "the arbiter's `URL`").Default("not queried"),
+		setting.Text(&o.agents, "agents",
+			"comma-separated `HOST:PORT` list of the agents' health endpoints").
 			Default("each member's host").Normalize(setting.HealthAddresses),
 		setting.Text(&o.healthListen, "health-listen",
-			"the agents' own setting: its host is asked too, and its port is used for all").
+			"the agents' --health-listen; its port is used for every member, and its host is queried too").
 			Normalize(setting.HealthAddresses),
 		configDirSetting(&o.configDir),
-		setting.Bool(&o.watch, "watch", "poll again each second, until SIGINT"),
+		setting.Bool(&o.watch, "watch", "refresh every second until interrupted"),
 		setting.Bool(&o.json, "json", "print one JSON object {state, now, protected, protection, "+
 			"outlook, members, arbiter, failovers, drains, unseen, cures}"),
-		timeoutSetting(&o.timeout, "how long to wait for each answer"),
+		timeoutSetting(&o.timeout, "how long to wait for each response"),
 		o.settingsFileSetting())
 }
 
@@ -81,7 +87,7 @@ func (o *statusOptions) complete(c *cli.Context, settings setting.Set) error {
 
 func (o *statusOptions) run(c *cli.Context) error {
 	if o.watch && o.json {
-		return ui.UsageError("--watch redraws a table: it does not go with --json")
+		return ui.UsageError("--watch redraws a table: it cannot be used with --json")
 	}
 	cfg, err := o.config(c.Context)
 	if err != nil {
@@ -110,7 +116,7 @@ func (o *statusOptions) config(ctx context.Context) (cfg status.Config, err erro
 	}
 	for i, at := range agents {
 		if strings.Contains(at, "://") {
-			return cfg, ui.UsageError("--agents %s: an agent answers in plain HTTP, at HOST:PORT", at)
+			return cfg, ui.UsageError("--agents %s: expected HOST:PORT; agents serve plain HTTP", at)
 		}
 		if _, _, err := net.SplitHostPort(at); err != nil {
 			agents[i] = net.JoinHostPort(strings.Trim(at, "[]"), cfg.HealthPort)

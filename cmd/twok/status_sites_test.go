@@ -40,7 +40,7 @@ func TestStatusFromBothSites(t *testing.T) {
 		})
 	}
 	for _, site := range lab.Sites {
-		says(site, 0, "The pair takes writes", "If the network partitions now, a takes over.")
+		says(site, 0, "The pair accepts writes", "If the network partitions now, a takes over.")
 	}
 
 	alarms := pb.NewMaintenanceClient(p.Client("a").ActiveConnection())
@@ -63,8 +63,8 @@ func TestStatusFromBothSites(t *testing.T) {
 		return err == nil && survivor != ""
 	})
 	loser := lab.Other(survivor)
-	says(survivor, ui.ExitError, survivor+" takes writes alone.")
-	says(loser, ui.ExitError, survivor+" took over and took writes", "survivor-silent")
+	says(survivor, ui.ExitError, survivor+" accepts writes alone.")
+	says(loser, ui.ExitError, survivor+" took over and, according to the record, accepted writes", "survivor-silent")
 	p.HealLink()
 	p.WaitForWhole()
 
@@ -73,6 +73,6 @@ func TestStatusFromBothSites(t *testing.T) {
 		t.Fatalf("drain: exit %d, %s", code, errs)
 	}
 	for _, site := range lab.Sites {
-		says(site, 0, "a takes writes alone, because the other member is drained.", "no: drained")
+		says(site, 0, "a accepts writes alone, because the other member is drained.", "no: drained")
 	}
 }

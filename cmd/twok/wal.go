@@ -20,7 +20,7 @@ const (
 func walCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "wal",
-		Usage: "inspect the write-ahead log of an etcd member, or claim with it by hand",
+		Usage: "inspect the write-ahead log of an etcd member, or claim manually",
 		Subcommands: []*cli.Command{
 			walInspectCommand(),
 			walSurviveCommand(),
@@ -31,13 +31,17 @@ func walCommand() *cli.Command {
 func walInspectCommand() *cli.Command {
 	return newCommand(&inspectOptions{tail: 10}, &cli.Command{
 		Name:      "inspect",
-		Usage:     "show owner, state, membership changes and the end of a WAL",
+		Usage:     "show a WAL's owner, state, membership changes and last entries",
 		ArgsUsage: "DIR",
-		Description: `DIR is etcd's data directory or the WAL directory itself. Nothing is changed,
-created or locked; a running etcd is not disturbed.
+		Description: `DIR is etcd's data directory or the WAL directory itself. The command does not
+change, create or lock anything, so it is safe while etcd is running.
 
-Exit codes: 0 read to its end (a torn tail included: etcd repairs it), 2 wrong
-usage, 30 no WAL there, 31 damaged or not written by etcd 3.5 to 3.7, 1 anything else.`,
+Exit codes:
+0   the WAL was read to the end, even if it has a torn tail (which etcd repairs)
+1   any other error
+2   usage error
+30  no WAL was found
+31  damaged WAL, or one that was not written by etcd 3.5 to 3.7`,
 	})
 }
 
@@ -56,7 +60,7 @@ func (o *inspectOptions) settings() setting.Set {
 func (o *inspectOptions) run(c *cli.Context) error {
 	if c.NArg() != 1 {
 		return ui.Hint(ui.UsageError("twok wal inspect takes one directory, not %d arguments", c.NArg()),
-			"give etcd's --data-dir")
+			"pass etcd's --data-dir")
 	}
 	if o.tail < 0 {
 		return ui.UsageError("--tail %d is negative", o.tail)
@@ -76,12 +80,12 @@ func walError(err error) error {
 	switch {
 	case errors.Is(err, walsurgery.ErrNoWAL):
 		return ui.Hint(ui.WithCode(err, exitNoWAL),
-			"give etcd's --data-dir, or its --wal-dir if it has one")
+			"pass etcd's --data-dir, or its --wal-dir if it has one")
 	case errors.Is(err, walsurgery.ErrCorrupt):
 		return ui.Hint(ui.WithCode(err, exitDamaged),
 			"keep the directory as it is; let this member rejoin with a fresh copy of the data")
 	case errors.Is(err, walsurgery.ErrUnexpectedFormat):
-		return ui.Hint(ui.WithCode(err, exitDamaged), "twok knows etcd 3.5, 3.6 and 3.7")
+		return ui.Hint(ui.WithCode(err, exitDamaged), "twok supports etcd 3.5, 3.6 and 3.7")
 	}
 	return err
 }

@@ -28,20 +28,26 @@ const (
 func walSurviveCommand() *cli.Command {
 	return newCommand(&surviveOptions{timeout: time.Minute}, &cli.Command{
 		Name:      "survive",
-		Usage:     "claim by hand: make this member the survivor, if its data allow it",
+		Usage:     "claim manually: make this member the survivor, if its data allows it",
 		ArgsUsage: "DIR",
-		Description: `What an agent does when claim-after has passed, by hand, on a member whose etcd and
-agent are stopped: the record and the data are read under etcd's locks, the rules decide, a
-compare-and-swap moves the record to the next generation, and the removal of the other member is
-appended to the WAL in the next term. Nothing is truncated, no acknowledged write is lost.
-Afterwards start etcd with the same flags as before: it leads alone.
+		Description: `Manually performs the claim that an agent makes once claim-after has passed. The
+member's etcd and agent must be stopped. The command reads the record and the data while holding
+etcd's locks, and applies the agent's rules. It then advances the record to the next generation
+with a compare-and-swap, and appends the removal of the other member to the WAL in the next term.
+Nothing is truncated, and no acknowledged write is lost. Afterward, start etcd with the same
+flags as before, and it leads alone.
 
-It overrides nothing. A member that may not claim is refused, with the reason.
+This is not a forced claim. If the member is not allowed to claim, the command refuses and prints
+the reason.
 
-Exit codes: 0 done (or, with --dry-run, allowed), 2 wrong usage, 30 no WAL there, 32 refused or not
-won: nothing was appended, 33 etcd or an agent runs on DIR, 34 the record names another
-survivor by now: do not start etcd here, 1 anything else, also a claim whose append failed or whose
-outcome at the arbiter is not known: run it again.`,
+Exit codes:
+0   the claim succeeded; with --dry-run, it is allowed
+1   any other error; if the append failed or the outcome at the arbiter is unknown, run it again
+2   usage error
+30  no WAL was found
+32  the claim was refused or did not win; nothing was appended
+33  etcd or an agent is running on DIR
+34  the record names another survivor; do not start etcd on this member`,
 	})
 }
 
@@ -58,15 +64,15 @@ func (o *surviveOptions) settings() setting.Set {
 		arbiterSetting(&o.arbiter, "the arbiter's `URL`").Required(),
 		setting.Bool(&o.dryRun, "dry-run", "show what would be written, and write nothing").Typed(),
 		setting.Bool(&o.json, "json", "print one JSON object"),
-		timeoutSetting(&o.timeout, "for the whole operation"),
-		setting.Text(&o.trace, "trace", "append each decision to `FILE`, a JSON object a line"),
+		timeoutSetting(&o.timeout, "timeout for the whole operation"),
+		setting.Text(&o.trace, "trace", "append each decision to `FILE`, one JSON object per line"),
 	}
 }
 
 func (o *surviveOptions) run(c *cli.Context) (err error) {
 	if c.NArg() != 1 {
 		err := ui.UsageError("twok wal survive takes one data directory, not %d arguments", c.NArg())
-		return ui.Hint(err, "give etcd's --data-dir")
+		return ui.Hint(err, "pass etcd's --data-dir")
 	}
 	reg, err := arbiterRegister(o.arbiter)
 	if err != nil {
@@ -137,10 +143,10 @@ func surviveError(dir string, err error) error {
 		err = fmt.Errorf("%s: %w", dir, err)
 		switch refused.Reason {
 		case failover.AppendFailed: // the swap was won
-			return ui.Hint(err, "the record names this member by now, its WAL is not written: "+
+			return ui.Hint(err, "the record names this member already, but its WAL was not written: "+
 				"check the disk, then run the same command again")
 		case failover.SwapUnknown:
-			return ui.Hint(err, "the record may name this member by now or soon: "+
+			return ui.Hint(err, "the record may already name this member, or may do so shortly: "+
 				"see `twok arbiter show`, then run the same command again")
 		}
 		return ui.WithCode(ui.Hint(err, refused.Reason.Remedy()), exitRefused)
@@ -151,7 +157,7 @@ func surviveError(dir string, err error) error {
 		return ui.Hint(ui.WithCode(err, exitMustStay),
 			"see `twok arbiter show`; this member rejoins when the survivor leads and its agent runs")
 	case errors.Is(err, walsurgery.ErrNoWAL):
-		return ui.Hint(ui.WithCode(err, exitNoWAL), "give etcd's --data-dir")
+		return ui.Hint(ui.WithCode(err, exitNoWAL), "pass etcd's --data-dir")
 	}
 	return fmt.Errorf("survive %s: %w", dir, err)
 }

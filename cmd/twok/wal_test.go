@@ -109,9 +109,9 @@ func TestWALInspectErrors(t *testing.T) {
 		says string
 	}{
 		{[]string{damaged}, exitDamaged, "hint: keep the directory"},
-		{[]string{foreign}, exitDamaged, "hint: twok knows etcd"},
-		{[]string{t.TempDir()}, exitNoWAL, "hint: give etcd's --data-dir"},
-		{[]string{"/nonexistent"}, exitNoWAL, "hint: give etcd's --data-dir"},
+		{[]string{foreign}, exitDamaged, "hint: twok supports etcd"},
+		{[]string{t.TempDir()}, exitNoWAL, "hint: pass etcd's --data-dir"},
+		{[]string{"/nonexistent"}, exitNoWAL, "hint: pass etcd's --data-dir"},
 		{nil, ui.ExitUsage, "one directory"},
 		{[]string{"a", "b"}, ui.ExitUsage, "one directory"},
 		{[]string{"--tail", "-1", damaged}, ui.ExitUsage, "--tail"},
@@ -122,7 +122,7 @@ func TestWALInspectErrors(t *testing.T) {
 		}
 	}
 	help, _, _ := twok(t, "wal", "inspect", "--help")
-	for _, want := range []string{"30 no WAL", "31 damaged"} {
+	for _, want := range []string{"30  no WAL", "31  damaged"} {
 		if !strings.Contains(help, want) {
 			t.Errorf("--help does not say %q", want)
 		}

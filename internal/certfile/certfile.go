@@ -115,7 +115,7 @@ func (f *files[T]) now() T {
 	case err.Error() != f.reported:
 		f.reported = err.Error()
 		if f.onError != nil {
-			f.onError(fmt.Errorf("%w; the last one is used until this is right", err))
+			f.onError(fmt.Errorf("%w; the previous one is used until this is fixed", err))
 		}
 	}
 	return f.last

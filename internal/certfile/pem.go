@@ -14,9 +14,9 @@ import (
 )
 
 var (
-	errNoCertificate = errors.New("it holds no certificate in PEM")
+	errNoCertificate = errors.New("it contains no certificate in PEM format")
 	// ErrDamaged comes with the certificates that could be read, if a file has others too.
-	ErrDamaged = errors.New("a certificate in it is damaged, and is left out")
+	ErrDamaged = errors.New("a certificate in it is damaged, and is ignored")
 )
 
 // boundary is the first or last line of a PEM block.

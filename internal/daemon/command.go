@@ -62,7 +62,7 @@ func (c Command[C, S]) declare() *loaded[C] {
 		setting.Text(&l.healthListen, "health-listen", "`HOST:PORT` of the health endpoint").
 			Default("none").Normalize(setting.HealthAddresses).AtStart(),
 		setting.Text(&l.configDir, "config-dir",
-			"`DIR` with a file for each setting, named as its flag; flags win").Default("none"))
+			"`DIR` with one file per setting, named after its flag; flags take precedence").Default("none"))
 	for i, t := range c.Tasks {
 		l.settings = append(l.settings, setting.Bool(&l.tasks[i], t.Name, t.Usage).Typed())
 	}
@@ -87,7 +87,7 @@ func (c Command[C, S]) load(name string, given *loaded[C]) (*loaded[C], error) {
 	for _, file := range slices.Sorted(maps.Keys(files)) {
 		switch s := l.settings.Named(file); {
 		case s == nil, s.IsTyped(), file == "config-dir", file == "json":
-			return nil, fmt.Errorf("the file %s is no setting of twok %s", file, name)
+			return nil, fmt.Errorf("the file %s is not a setting of twok %s", file, name)
 		case s.IsSet():
 			l.overridden[file] = s.Origin()
 		}
@@ -103,8 +103,8 @@ func (c Command[C, S]) Bind(cmd *cli.Command) *cli.Command {
 	cmd.Action = func(ctx *cli.Context) error {
 		l, err := c.load(cmd.Name, given)
 		if err != nil {
-			return ui.Hint(ui.WithCode(err, ui.ExitUsage), fmt.Sprintf("each file in --config-dir "+
-				"is named as a flag of twok %s, such as log-level, and holds its value", cmd.Name))
+			return ui.Hint(ui.WithCode(err, ui.ExitUsage), fmt.Sprintf("each file in --config-dir must be "+
+				"named after a flag of twok %s, such as log-level, and contain its value", cmd.Name))
 		}
 		if err := ui.CheckUsage(ctx, l.settings); err != nil {
 			return err
@@ -130,14 +130,14 @@ func (c Command[C, S]) chosenTask(l *loaded[C]) (chosen *Task[C], _ error) {
 		flags = append(flags, "--"+t.Name)
 		switch {
 		case l.tasks[i] && chosen != nil:
-			return nil, ui.UsageError("--%s does not go with --%s", t.Name, chosen.Name)
+			return nil, ui.UsageError("--%s cannot be used with --%s", t.Name, chosen.Name)
 		case l.tasks[i]:
 			chosen = &t
 		}
 	}
 	// The variable may be meant for the other commands of this machine.
 	if chosen == nil && l.json && l.settings.Named("json").Origin() == "--json" {
-		return nil, ui.UsageError("--json goes with %s", strings.Join(flags, " or "))
+		return nil, ui.UsageError("--json requires %s", strings.Join(flags, " or "))
 	}
 	return chosen, nil
 }

@@ -198,7 +198,7 @@ func TestWrongSettingsAreRefused(t *testing.T) {
 	put(t, r.dir, "wait", "7s")
 	r.await(InForce, "", 7*time.Second)
 	put(t, r.dir, "data-dir", "/elsewhere")
-	r.await(Refused, "data-dir changes with a restart", 7*time.Second)
+	r.await(Refused, "data-dir can only be changed with a restart", 7*time.Second)
 }
 
 func TestPendingReloadIsNotLoggedAndCanBeTakenBack(t *testing.T) {

@@ -24,7 +24,7 @@ func newLog(w io.Writer, level zap.AtomicLevel) *zap.Logger {
 func parseLevel(text string) (zapcore.Level, error) {
 	level, err := zapcore.ParseLevel(text)
 	if err != nil {
-		return level, errors.New("give debug, info, warn or error")
+		return level, errors.New("expected debug, info, warn or error")
 	}
 	return level, nil
 }

@@ -123,7 +123,7 @@ func (r *reloader[C, S]) offer(ctx context.Context, always bool) error {
 	changes := next.settings.Changes(r.inForce.settings)
 	for _, c := range changes {
 		if c.AtStart {
-			return fmt.Errorf("the setting %s changes with a restart only", c.Name)
+			return fmt.Errorf("the setting %s can only be changed with a restart", c.Name)
 		}
 	}
 	if len(changes) == 0 && !always {

@@ -78,7 +78,7 @@ func (p *Pair) Evaluate(now time.Time) {
 	alone := ev.filter(Member.alone)
 	switch {
 	case !p.Reached():
-		ev.setState(Unclear, "Nothing of the pair was reached.")
+		ev.setState(Unclear, "No member, agent or record was reachable.")
 		ev.Outlook = ev.Now
 		ev.Protection = Unknown
 	case len(alone) > 0:
@@ -157,7 +157,7 @@ func (ev *evaluation) validateRecord() {
 	for _, m := range ev.Members {
 		switch {
 		case m.etcd != nil && m.etcd.Cluster != rec.ClusterID:
-			ev.recordProblem = "the record is another cluster's"
+			ev.recordProblem = "the record belongs to another cluster"
 			return
 		case m.agentReport() != nil && m.agentReport().Generation > rec.Generation:
 			ev.recordProblem = fmt.Sprintf("the record is at generation %d, and the agent of %s has read %d",
@@ -189,10 +189,10 @@ func (ev *evaluation) leader() string {
 func (ev *evaluation) evaluateAlone(alone []Member) {
 	for _, m := range alone {
 		if ev.rec != nil && namesLoneSurvivor(ev.rec) && arbiter.FormatID(ev.rec.Survivor.ID) != m.ID {
-			ev.setState(Overridden, "%s takes writes that will be given up, because the record names %s.",
+			ev.setState(Overridden, "%s accepts writes that will be discarded, because the record names %s.",
 				m, ev.member(arbiter.FormatID(ev.rec.Survivor.ID)))
 			ev.setOutlook("The agent of %s stops its etcd when it reads the record. "+
-				"If that agent does not run or does not reach the arbiter, stop that etcd: "+
+				"If that agent is not running or cannot reach the arbiter, stop that etcd: "+
 				splitBrainSteps, m)
 			return
 		}
@@ -209,7 +209,7 @@ func (ev *evaluation) evaluateAlone(alone []Member) {
 	}
 	switch {
 	case len(alone) > 1:
-		ev.setState(Overridden, "%s each take writes alone, and the writes of one will be given up.",
+		ev.setState(Overridden, "%s each accept writes alone, and the writes of one will be discarded.",
 			names(alone))
 		ev.setOutlook("The record says which member is the survivor. Stop the etcd of the other one: " +
 			splitBrainSteps)
@@ -217,23 +217,23 @@ func (ev *evaluation) evaluateAlone(alone []Member) {
 	case handedOver:
 		ev.evaluateHandedOver(m)
 	case drained:
-		ev.setState(Drained, "%s takes writes alone, because the other member is drained.", m)
-		ev.setOutlook("If %s is lost, nothing can write. twok undrain lets the other member rejoin.", m)
+		ev.setState(Drained, "%s accepts writes alone, because the other member is drained.", m)
+		ev.setOutlook("If %s is lost, writes stop. twok undrain lets the other member rejoin.", m)
 		ev.Protection = Yes
 	default:
-		ev.setState(Alone, "%s takes writes alone.", m)
+		ev.setState(Alone, "%s accepts writes alone.", m)
 		rejoin := "The other member rejoins when the two reach each other."
 		switch {
 		case len(ev.filter(func(o Member) bool { return o.says(failover.NotKeepingUp) })) > 0:
 			rejoin = "The other member stays a learner until it keeps up."
 		case len(ev.filter(Member.isStuck)) > 0:
-			rejoin = "The other member is stuck on its way back."
+			rejoin = "The other member is stuck while rejoining."
 		case len(ev.filter(Member.learner)) > 0:
-			rejoin = "The other member is on its way back. If that takes long, run twok status there."
+			rejoin = "The other member is rejoining. If that takes long, run twok status there."
 		case m.says(failover.AloneUnclaimed), ev.rec != nil && !namesLoneSurvivor(ev.rec):
-			rejoin = "No claim made it so, and the other member does not rejoin by itself."
+			rejoin = "No claim caused this, so the other member does not rejoin automatically."
 		}
-		ev.setOutlook("%s leads alone. If it is lost, nothing can write until it is back. %s", m, rejoin)
+		ev.setOutlook("%s leads alone. If it is lost, writes stop until it is back. %s", m, rejoin)
 	}
 }
 
@@ -245,17 +245,17 @@ const rejoinTimeout = 15 * time.Minute
 // That is not protected, so that a script which restarts one machine after the other waits.
 func (ev *evaluation) evaluateHandedOver(m Member) {
 	ev.setState(HandedOver,
-		"%s takes writes alone, because the other member handed over when it stopped.", m)
-	ev.setOutlook("If %s is lost, nothing can write. The other member rejoins when it is started.", m)
+		"%s accepts writes alone, because the other member handed over when it stopped.", m)
+	ev.setOutlook("If %s is lost, writes stop. The other member rejoins when it is started.", m)
 	if len(ev.filter(Member.isStuck)) > 0 {
-		ev.setOutlook("If %s is lost, nothing can write. The other member is stuck on its way back.", m)
+		ev.setOutlook("If %s is lost, writes stop. The other member is stuck while rejoining.", m)
 		return
 	}
 	if ev.rec == nil {
 		return
 	}
 	if away := ev.now.Sub(time.UnixMilli(ev.rec.ClaimedAt)); away > rejoinTimeout {
-		ev.setOutlook("If %s is lost, nothing can write. "+
+		ev.setOutlook("If %s is lost, writes stop. "+
 			"The other member has not come back for %v: start it.", m, away.Round(time.Minute))
 	}
 }
@@ -266,7 +266,7 @@ func (ev *evaluation) evaluateAlarms() {
 	for _, m := range ev.Members {
 		said := strings.Join(m.Errors, "; ")
 		if said == "" && m.says(failover.EtcdAlarm) {
-			said = "an alarm, says its agent"
+			said = "an alarm, according to its agent"
 		}
 		if said == "" {
 			continue
@@ -276,8 +276,8 @@ func (ev *evaluation) evaluateAlarms() {
 			return
 		}
 		if ev.State == Together { // the agents may still say that they are armed
-			ev.setOutlook("The pair is not protected until that has ended: " +
-				"see etcdctl alarm list and etcd's log.")
+			ev.setOutlook(
+				"The pair is not protected until this is resolved: see etcdctl alarm list and etcd's log.")
 		}
 		for _, alarm := range []string{"CORRUPT", "NOSPACE"} {
 			if strings.Contains(said, "alarm:"+alarm) {
@@ -295,8 +295,8 @@ func (ev *evaluation) evaluateAlarms() {
 func (ev *evaluation) adviseNoForce() {
 	for i, m := range ev.Members {
 		if m.says(failover.SurvivorSilent) {
-			ev.Members[i].Remedy = "this member does not reach the survivor: " +
-				"check the link, and run twok status at the survivor's site"
+			ev.Members[i].Remedy = "this member cannot reach the survivor: check the link, " +
+				"and run twok status at the survivor's site"
 		}
 	}
 }
@@ -306,11 +306,11 @@ func (ev *evaluation) addRecordRemedy() {
 	switch {
 	case ev.rec != nil:
 	case ev.Arbiter.URL == "":
-		ev.addRemedy("give --arbiter, because the record says which member took over")
+		ev.addRemedy("pass --arbiter, because the record says which member took over")
 	case ev.recordProblem != "":
 		ev.addRemedy("check that --arbiter is the URL that the agents use (%s)", ev.recordProblem)
 	default:
-		ev.addRemedy("run twok status where the arbiter answers")
+		ev.addRemedy("run twok status from a machine that can reach the arbiter")
 	}
 }
 

@@ -40,30 +40,33 @@ func (ev *evaluation) evaluateClaimed() {
 	switch {
 	case failover.Ordered(*rec, rec.Survivor.ID):
 		ev.setState(TakingOver, "A forced claim names %s, and its agent has not carried it out yet.", s)
-		ev.setOutlook("Writes resume when it has. " +
-			"Until then only an overridden survivor could take writes.")
+		ev.setOutlook(
+			"Writes resume when it has. Until then only an overridden survivor could accept writes.")
 	case s.leaderless() && !confirmed:
-		ev.setState(TakingOver, "Nothing takes writes now: %s claimed %s, and does not lead yet.", s, ago)
+		ev.setState(TakingOver, "No member accepts writes: %s claimed %s, and does not lead yet.", s, ago)
 		ev.setOutlook("Writes resume at %s when its etcd has started.", s)
 	case s.leaderless():
 		ev.setState(SurvivorDown,
-			"Nothing takes writes now: %s %s, and its etcd does not lead.", s, alone)
+			"No member accepts writes: %s %s, and its etcd does not lead.", s, alone)
 		ev.setOutlook("Writes resume when the etcd of %s leads again. Only it has the newest writes.", s)
 	case age < -confirmTimeout:
-		ev.setState(Unclear, "%s %s, and whether it takes writes cannot be seen from here.", s, alone)
+		ev.setState(Unclear,
+			"%s %s, and whether it accepts writes cannot be determined from here.", s, alone)
 		ev.setOutlook("The times in the record are meaningless, because this clock is %v behind them.",
 			-age)
 	case age > confirmTimeout:
-		ev.setState(SurvivorSilent, "%s %s and may be lost: it cannot be seen from here, and %s %s.",
+		ev.setState(SurvivorSilent, "%s %s and may be lost: it cannot be reached from here, and %s %s.",
 			s, alone, last, ago)
-		ev.setOutlook("If %s is lost, nothing can write until it is back. If it only does not reach the "+
-			"arbiter, or its agent has exited, it still takes writes: find that out first.", s)
+		ev.setOutlook("If %s is lost, writes stop until it is back. If it merely cannot reach the "+
+			"arbiter, or its agent has exited, it still accepts writes: find that out first.", s)
 	case !confirmed:
-		ev.setState(TakingOver, "%s is taking over: it claimed %s, and cannot be seen from here.", s, ago)
+		ev.setState(TakingOver,
+			"%s is taking over: it claimed %s, and cannot be reached from here.", s, ago)
 		ev.setOutlook("Writes resume at %s when its etcd has started. %s", s, others)
 	default:
 		ev.setState(SurvivorUnseen,
-			"%s %s and took writes %s, says the record; it cannot be seen from here.", s, alone, ago)
+			"%s %s and, according to the record, accepted writes %s; "+
+				"it cannot be reached from here.", s, alone, ago)
 		ev.setOutlook("%s confirms in the record once a minute while it leads. %s", s, others)
 	}
 	if !s.leaderless() {
@@ -82,10 +85,10 @@ func (ev *evaluation) evaluateUnclaimed() {
 	switch {
 	case len(out) == 0 && len(denied) > 0:
 		ev.setState(Unclear,
-			"Whether the pair takes writes cannot be seen: etcd's authentication refuses twok.")
+			"Whether the pair accepts writes is unknown: etcd's authentication rejects twok.")
 		ev.setOutlook("%s.", reasons(denied))
 	case len(out) == 0:
-		ev.setState(Unclear, "Whether the pair takes writes cannot be seen: no etcd answers.")
+		ev.setState(Unclear, "Whether the pair accepts writes is unknown: no etcd responds.")
 		ev.Protection = Unknown
 		if unarmed := ev.filter(func(m Member) bool { return m.Reason != "" }); len(unarmed) > 0 {
 			ev.setOutlook("%s.", reasons(unarmed))
@@ -93,16 +96,17 @@ func (ev *evaluation) evaluateUnclaimed() {
 		} else {
 			ev.explainFromRecord()
 		}
-		ev.addRemedy("give --endpoints with the client URL of a member, and the --client-… flags for TLS")
+		ev.addRemedy("pass --endpoints with the client URL of a member, and the --client-… flags for TLS")
 	case len(out) == 1 && (ev.rec == nil || len(ev.Members) > 2): // the rest may have taken over
 		others := ev.filter(func(m Member) bool { return m.ID != out[0].ID })
-		ev.setState(Unclear, "%s takes no writes, and whether %s does cannot be seen from here.",
+		ev.setState(Unclear,
+			"%s does not accept writes, and whether %s does cannot be determined from here.",
 			out[0], names(others))
 		ev.setOutlook("If %s took over, %s rejoins when the two reach each other.", names(others), out[0])
 		ev.addRecordRemedy()
 		ev.addRemedy("run twok status on the machine of %s", names(others))
 	default:
-		ev.setState(NoLeader, "Nothing takes writes now: there is no leader.")
+		ev.setState(NoLeader, "No member accepts writes: there is no leader.")
 		ev.explainTakeover()
 	}
 }
@@ -135,8 +139,8 @@ func (ev *evaluation) explainTakeover() {
 	for _, m := range ev.Members {
 		switch {
 		case m.Armed == nil:
-			says = append(says, fmt.Sprintf("Whether %s takes over cannot be seen, "+
-				"because its agent does not answer.", m))
+			says = append(says, fmt.Sprintf(
+				"Whether %s takes over is unknown, because its agent does not respond.", m))
 		case *m.Armed:
 			says = append(says, fmt.Sprintf("The agent of %s has not noticed that yet.", m))
 		default:

@@ -19,7 +19,7 @@ const arbiterNeeded = "that needs the arbiter, which cannot be read from here."
 // evaluateTogether is for a pair that has a leader. Only its agent knows whether a member is armed.
 func (ev *evaluation) evaluateTogether(leader string) {
 	pair := ev.claimOrder(leader)
-	ev.setState(Together, "The pair takes writes, and %s leads.", ev.member(leader))
+	ev.setState(Together, "The pair accepts writes, and %s leads.", ev.member(leader))
 	var armed, unarmed, unseen []Member
 	for _, m := range pair {
 		switch {
@@ -38,11 +38,11 @@ func (ev *evaluation) evaluateTogether(leader string) {
 	incomplete := len(armed)+len(unarmed) < 2
 	switch {
 	case suspended != failover.None: // the agents may not know it yet
-		ev.setOutlook("The pair is %s. Until that ends, nothing can write if the link or a site is lost.",
+		ev.setOutlook("The pair is %s. Until that ends, writes stop if the link or a site is lost.",
 			suspended)
 		return
 	case ev.Arbiter.WriteError != "": // the agents write the record only once a minute
-		ev.setOutlook("If the network partitions now, nothing can write: the arbiter takes no write.")
+		ev.setOutlook("If the network partitions now, writes stop: the arbiter rejects writes.")
 		return
 	case (len(unarmed) == 0 || len(armed) > 0) && ev.recordProblem != "":
 		// The agents may not have read that record yet.
@@ -68,15 +68,15 @@ func (ev *evaluation) evaluateTogether(leader string) {
 		ev.Outlook += preferenceOf(armed, leader)
 		ev.Protection = Yes
 	case len(armed) == 1 && !incomplete:
-		ev.setOutlook("If the network partitions now, %s takes over. "+
-			"If its site is lost, nothing can write: %s.", armed[0], reasons(unarmed))
+		ev.setOutlook("If the network partitions now, %s takes over. If its site is lost, "+
+			"writes stop: %s.", armed[0], reasons(unarmed))
 	case !incomplete:
-		ev.setOutlook("If the network partitions now, nothing can write: %s.", reasons(unarmed))
+		ev.setOutlook("If the network partitions now, writes stop: %s.", reasons(unarmed))
 	case len(armed) == 1:
-		ev.setOutlook("%s could take over. Whether %s could cannot be seen, "+
-			"because its agent does not answer.", armed[0], names(unseen))
+		ev.setOutlook("%s could take over. The state of %s is unknown, "+
+			"because its agent does not respond.", armed[0], names(unseen))
 	case len(unarmed) == 1:
-		ev.setOutlook("%s. Whether %s is armed cannot be seen, because its agent does not answer.",
+		ev.setOutlook("%s. Whether %s is armed is unknown, because its agent does not respond.",
 			reasons(unarmed), names(unseen))
 	default:
 		ev.explainFromRecord()
@@ -140,11 +140,11 @@ func (ev *evaluation) claimOrder(leader string) []Member {
 // explainFromRecord repeats what the record means.
 func (ev *evaluation) explainFromRecord() {
 	if ev.rec != nil && len(ev.Arbiter.Meaning) > 0 {
-		ev.setOutlook("No agent answers. The record says: %s", strings.Join(ev.Arbiter.Meaning, " "))
+		ev.setOutlook("No agent responds. The record says: %s", strings.Join(ev.Arbiter.Meaning, " "))
 		return
 	}
-	ev.setOutlook("No agent answers, and no record was read: " +
-		"nobody can say what a network partition would do.")
+	ev.setOutlook(
+		"No agent responds, and no record was read: the effect of a network partition is unknown.")
 }
 
 // addAgentsRemedy says how to see the agents of these members.
@@ -154,7 +154,7 @@ func (ev *evaluation) addAgentsRemedy(unseen []Member) {
 	})
 	mayReport := func(m Member) bool { return !m.keepsNoReport }
 	if len(unseen) > 0 && !slices.ContainsFunc(unseen, mayReport) {
-		why := "it is stopped, not in mode enforce, or of an earlier release"
+		why := "it is stopped, not in enforce mode, or from an earlier release"
 		if alarm {
 			why = "etcd has an alarm"
 		}
@@ -163,7 +163,7 @@ func (ev *evaluation) addAgentsRemedy(unseen []Member) {
 		return
 	}
 	ev.addRemedy("run twok status on the machine of %s; to see both members from one place, "+
-		"give each agent a --health-listen that is not on loopback (such as :7380), or give --agents",
+		"give each agent a --health-listen that is not on loopback (such as :7380), or pass --agents",
 		names(unseen))
 }
 

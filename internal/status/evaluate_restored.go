@@ -23,10 +23,11 @@ func (ev *evaluation) explainRestore() {
 	const steps = "with a new cluster token and a new record: " + RestoreSteps + "."
 	switch restored := ev.restored(); {
 	case len(restored) > 1:
-		ev.setState(Restored, "Nothing takes writes now: the pair %s, and the record is newer.", cause)
+		ev.setState(Restored, "No member accepts writes: the pair %s, and the record is newer.", cause)
 		ev.setOutlook("Restore both members again, " + steps)
 	default: // the other member may have all data, and take writes
-		ev.setState(Restored, "%s takes no writes: it %s, and the record is newer.", restored[0], cause)
+		ev.setState(Restored,
+			"%s does not accept writes: it %s, and the record is newer.", restored[0], cause)
 		ev.setOutlook("If the other member still has its own data, run twok status there. " +
 			"If both were restored, restore them again, " + steps)
 	}

@@ -94,30 +94,30 @@ func statusRows() []statusRow {
 		learner  = stubpair.Site{Etcd: "learner", Role: f.CatchingUp, Why: "catching-up"}
 		out      = stubpair.Site{Role: f.Fenced, Why: "drained"}
 
-		protected  = firstLine{"The pair takes writes, and a leads.", 0}
+		protected  = firstLine{"The pair accepts writes, and a leads.", 0}
 		together   = firstLine{protected.first, 1}
-		noEtcd     = firstLine{"Whether the pair takes writes cannot be seen: no etcd answers.", 1}
-		nothing    = firstLine{"Nothing of the pair was reached.", 3}
-		noLeader   = firstLine{"Nothing takes writes now: there is no leader.", 1}
-		onlyB      = firstLine{"b takes no writes, and whether a does cannot be seen from here.", 1}
-		aAlone     = firstLine{"a takes writes alone.", 1}
-		bAlone     = firstLine{"b takes writes alone.", 1}
-		aDrains    = firstLine{"a takes writes alone, because the other member is drained.", 0}
-		starts     = firstLine{"Nothing takes writes now: a claimed T ago, and does not lead yet.", 1}
-		takesOver  = firstLine{"a is taking over: it claimed T ago, and cannot be seen from here.", 1}
-		down       = firstLine{"Nothing takes writes now: a took over, and its etcd does not lead.", 1}
+		noEtcd     = firstLine{"Whether the pair accepts writes is unknown: no etcd responds.", 1}
+		nothing    = firstLine{"No member, agent or record was reachable.", 3}
+		noLeader   = firstLine{"No member accepts writes: there is no leader.", 1}
+		onlyB      = firstLine{"b does not accept writes, and whether a does cannot be determined from here.", 1}
+		aAlone     = firstLine{"a accepts writes alone.", 1}
+		bAlone     = firstLine{"b accepts writes alone.", 1}
+		aDrains    = firstLine{"a accepts writes alone, because the other member is drained.", 0}
+		starts     = firstLine{"No member accepts writes: a claimed T ago, and does not lead yet.", 1}
+		takesOver  = firstLine{"a is taking over: it claimed T ago, and cannot be reached from here.", 1}
+		down       = firstLine{"No member accepts writes: a took over, and its etcd does not lead.", 1}
 		order      = firstLine{"A forced claim names b, and its agent has not carried it out yet.", 1}
-		givenUp    = firstLine{"a takes writes that will be given up, because the record names b.", 1}
+		givenUp    = firstLine{"a accepts writes that will be discarded, because the record names b.", 1}
 		corrupt    = firstLine{"etcd refuses writes, because it has a CORRUPT alarm.", 1}
 		noSpace    = firstLine{"etcd refuses writes, because it has a NOSPACE alarm.", 1}
 		otherError = firstLine{"Writes may fail, because the etcd of b reports something new.", 1}
-		skewed     = firstLine{"a took over, and whether it takes writes cannot be seen from here.", 1}
+		skewed     = firstLine{"a took over, and whether it accepts writes cannot be determined from here.", 1}
 	)
 	unseen := func(who string) firstLine {
-		return firstLine{who + " and took writes T ago, says the record; it cannot be seen from here.", 1}
+		return firstLine{who + " and, according to the record, accepted writes T ago; it cannot be reached from here.", 1}
 	}
 	silent := func(who, last string) firstLine {
-		return firstLine{who + " and may be lost: it cannot be seen from here, and it " + last + " T ago.", 1}
+		return firstLine{who + " and may be lost: it cannot be reached from here, and it " + last + " T ago.", 1}
 	}
 	lives, livesDrain := unseen("a took over"), unseen("a took over for a drain")
 	gone, goneEarly := silent("a took over", "last confirmed"), silent("a took over", "claimed")
@@ -177,7 +177,7 @@ func statusRows() []statusRow {
 }
 
 // The first sentence and the exit code, for each state of the pair and each place. Nothing points
-// to a forced claim, or says that nothing can write, while a survivor shows a sign of life.
+// to a forced claim, or says that writes stop, while a survivor shows a sign of life.
 func TestStatusTable(t *testing.T) {
 	age := regexp.MustCompile(`\b[0-9hm]*[0-9]s ago`)
 	for _, r := range statusRows() {
@@ -192,7 +192,8 @@ func TestStatusTable(t *testing.T) {
 				if !gone && strings.Contains(out, "arbiter claim") {
 					t.Errorf("it points to a forced claim:\n%s", out)
 				}
-				if strings.Contains(first, "cannot be seen") && !strings.Contains(out, "\nTo see more, ") {
+				unsure := strings.Contains(first, "from here") || strings.Contains(first, "is unknown")
+				if unsure && !strings.Contains(out, "\nTo see more, ") {
 					t.Errorf("no remedy:\n%s", out)
 				}
 				if strings.Contains(out+errs, "rpc error") {
@@ -227,15 +228,15 @@ func TestStatusOutlook(t *testing.T) {
 		{stubpair.Pair{A: leads, B: older, Cut: false, Rec: whole}, "outside", Yes,
 			"If the network partitions now, b takes over. If its site is lost, a does."},
 		{stubpair.Pair{A: leads, B: follows, Cut: false, Rec: whole}, "a", Unknown,
-			"a could take over. Whether b could cannot be seen, because its agent does not answer."},
+			"a could take over. The state of b is unknown, because its agent does not respond."},
 		{stubpair.Pair{A: leads, B: follows, Cut: false, Rec: whole}, "b", Unknown,
-			"b could take over. Whether a could cannot be seen, because its agent does not answer."},
+			"b could take over. The state of a is unknown, because its agent does not respond."},
 		{stubpair.Pair{A: leads, B: full, Cut: false, Rec: whole}, "b", No, "b is not armed (disk-full). " +
-			"Whether a is armed cannot be seen, because its agent does not answer."},
+			"Whether a is armed is unknown, because its agent does not respond."},
 		{stubpair.Pair{A: leads, B: full, Cut: false, Rec: whole}, "outside", No, "If the network partitions now, " +
-			"a takes over. If its site is lost, nothing can write: b is not armed (disk-full)."},
+			"a takes over. If its site is lost, writes stop: b is not armed (disk-full)."},
 		{stubpair.Pair{A: leads, B: follows, Cut: false, Rec: foreign}, "outside", Unknown,
-			"What a network partition would do is not known: the record is another cluster's."},
+			"What a network partition would do is not known: the record belongs to another cluster."},
 		{stubpair.Pair{A: waits, B: waits, Cut: true, Rec: whole}, "b", No, "A failover is under way: " +
 			"unless a leader is elected first, one member takes over when claim-after has passed."},
 	} {
@@ -360,7 +361,7 @@ func TestStatusOfArbiterThatTakesNoWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, _, code := show(t, at, false)
-	for _, want := range []string{"nothing can write: the arbiter takes no write.", "t.healthz"} {
+	for _, want := range []string{"writes stop: the arbiter rejects writes.", "t.healthz"} {
 		if code != ui.ExitError || !strings.Contains(out, want) {
 			t.Errorf("exit code %d, want 1 and %q:\n%s", code, want, out)
 		}

@@ -112,8 +112,7 @@ func (r memberList) unanswered(etcds []etcdapi.Answer, agents []agentAnswer,
 		if etcdapi.WrongPassword(n.Err) {
 			cause += "; " + etcdapi.PasswordRemedy
 		} else if etcdapi.Denied(n.Err) {
-			cause = "it wants a login; give this command --user and --password-file of a user with " +
-				"the root role"
+			cause = "it requires a login; pass --user and --password-file for a user with the root role"
 		}
 		silentEtcds = append(silentEtcds, fmt.Sprintf("etcd at %s: %v", n.URL, cause))
 		for i, m := range r {
@@ -150,7 +149,7 @@ func unwrapGRPC(err error) string {
 		}
 	}
 	if strings.HasSuffix(text, net.ErrClosed.Error()) { // gRPC closed it, at its own deadline
-		return "it took the connection and did not answer in time"
+		return "it accepted the connection but did not respond in time"
 	}
 	return text
 }

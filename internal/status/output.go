@@ -29,21 +29,21 @@ const (
 func (p Pair) Err() error {
 	switch {
 	case !p.Reached():
-		return ui.Hint(ui.WithCode(errors.New("nothing of the pair was reached"), ExitUnreached),
+		return ui.Hint(ui.WithCode(errors.New("no member, agent or record was reachable"), ExitUnreached),
 			"run it on an etcd machine, or check --endpoints, --agents and --arbiter: "+
 				strings.Join(p.Unanswered, "; "))
 	case slices.ContainsFunc(p.Members, Member.lostWrites):
 		return ui.Hint(errors.New("acknowledged writes may be lost"),
-			"list them with twok lost-writes, and find out whether the store keeps what it confirms")
+			"list them with twok lost-writes, and find out whether the store loses acknowledged writes")
 	case p.Cluster != nil && p.Protected:
 		return nil
 	case p.Cluster != nil:
-		return errors.New("not every voter is seen to take writes")
+		return errors.New("not every voter is known to accept writes")
 	case p.Protection == Unknown:
-		return ui.Hint(errors.New("whether the pair is protected cannot be seen from here"),
+		return ui.Hint(errors.New("whether the pair is protected cannot be determined from here"),
 			cmp.Or(strings.Join(p.Remedies, "; "), "run it again"))
 	case p.State == Restored:
-		return ui.Hint(errors.New("the pair does not fit its record after a restore"),
+		return ui.Hint(errors.New("the pair does not match its record after a restore"),
 			"the steps are in "+RestoreSteps)
 	case !p.Protected:
 		return errors.New("the pair is not protected")

@@ -24,7 +24,7 @@ func TestStatusFitsOneScreen(t *testing.T) {
 	armed := true
 	for warnings := range 9 {
 		p := Pair{State: Together, Protected: true,
-			Now:     "The pair takes writes, and a leads.",
+			Now:     "The pair accepts writes, and a leads.",
 			Outlook: "If the network partitions now, a takes over. If its site is lost, b does.",
 			Arbiter: Arbiter{URL: "https://arbiter.example:7379/my-pair", Record: &rec}}
 		var checks []agentreport.Check

@@ -82,7 +82,7 @@ func writeFacts(out io.Writer, p Pair, lastSeen map[string]time.Time, now time.T
 				recordtext.Kind(e), alone.Round(time.Second/10))
 		}
 		if p.Arbiter.WriteError != "" {
-			fmt.Fprintf(out, "The arbiter takes no write: %s\n", ui.Printable(p.Arbiter.WriteError))
+			fmt.Fprintf(out, "The arbiter rejects writes: %s\n", ui.Printable(p.Arbiter.WriteError))
 		}
 		if r.Note != "" {
 			fmt.Fprintf(out, "The record says: %s.\n", ui.Printable(r.Note))
@@ -94,14 +94,14 @@ func writeFacts(out io.Writer, p Pair, lastSeen map[string]time.Time, now time.T
 			fmt.Fprintf(out, "Repair the arbiter; %s\n", failover.JoinAnew)
 		}
 	} else {
-		fmt.Fprintln(out, "The arbiter was not asked: see --arbiter.")
+		fmt.Fprintln(out, "The arbiter was not queried: see --arbiter.")
 	}
 	for _, m := range p.Members {
 		for _, e := range m.Errors {
 			fmt.Fprintf(out, "The etcd of %s reports: %s\n", ui.Printable(m.String()), ui.Printable(e))
 		}
 		if t := m.LastTakeover; t.Generation != 0 && isLastFailover(p, t.Generation) {
-			fmt.Fprintf(out, "The takeover by %s in generation %d was of the kind %s (%s).\n",
+			fmt.Fprintf(out, "The takeover by %s in generation %d used the method %s (%s).\n",
 				ui.Printable(m.String()), t.Generation, ui.Printable(t.Way), ui.Printable(t.Detail))
 		}
 		if m.lostWrites() {

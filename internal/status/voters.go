@@ -78,22 +78,23 @@ func (ev *evaluation) evaluateVoters(voters []Member) {
 	switch quorum := len(voters)/2 + 1; {
 	case leader == "" && len(c.Silent) >= quorum:
 		ev.setState(Unclear, "No leader at %s, and no answer from %s.", without, silent)
-		ev.setOutlook("The silent voters are a majority and may have a leader: ask at one of them.")
+		ev.setOutlook(
+			"The unreachable voters are a majority and may have a leader: run twok status on one of them.")
 		ev.Protection = Unknown
 	case leader == "":
-		ev.setState(NoLeader, "Nothing takes writes: no leader at %s.", without)
+		ev.setState(NoLeader, "No member accepts writes: no leader at %s.", without)
 		ev.setOutlook("A leader needs %d of the %d voters to reach each other.", quorum, len(voters))
 	case without != "":
-		ev.setState(Partitioned, "%s leads. No leader at %s, where no writes are taken.",
+		ev.setState(Partitioned, "%s leads. No leader at %s, where writes fail.",
 			c.Leader, without)
-		ev.setOutlook("`twok leader` transfers the leadership to a member that reaches everybody, " +
-			"if there is one.")
+		ev.setOutlook(
+			"`twok leader` transfers the leadership to a member that reaches all others, if there is one.")
 	case silent != "":
 		ev.setState(Unclear, "%s leads. No answer from %s.", c.Leader, silent)
-		ev.setOutlook("A silent voter is down, or cut off from here: ask at another member.")
+		ev.setOutlook("Such a voter is down or unreachable from here: run twok status on another member.")
 		ev.Protection = Unknown
 	default:
-		ev.setState(Together, "%s leads, and all %d voters take writes.", c.Leader, len(voters))
+		ev.setState(Together, "%s leads, and all %d voters accept writes.", c.Leader, len(voters))
 		ev.Protection = Yes
 	}
 	if leader != "" {
@@ -101,7 +102,7 @@ func (ev *evaluation) evaluateVoters(voters []Member) {
 	}
 	if ev.State == Together {
 		ev.setOutlook("Writes continue with %d of them down, if the rest reach each other. "+
-			"A partition between two followers shows only at those two.", (len(voters)-1)/2)
+			"A partition between two followers is visible only from those two.", (len(voters)-1)/2)
 	} else if ev.State == Alarm {
 		ev.setOutlook("See etcdctl alarm list and etcd's log.")
 	}

@@ -57,8 +57,8 @@ func ReadBytes(name string) ([]byte, error) {
 	}
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, refusal(name, fmt.Errorf("it is a pipe or a device, and has not ended within %v, "+
-			"the limit for one; give a regular file", timeout))
+		return nil, refusal(name, fmt.Errorf("it is a pipe or a device, "+
+			"and did not reach EOF within the limit of %v; use a regular file", timeout))
 	case len(data) > Limit:
 		return nil, refusal(name, errTooLarge)
 	}
@@ -84,8 +84,8 @@ func checkLimit(name string) error {
 	case info.Size() > Limit:
 		return refusal(name, errTooLarge)
 	case isNamedPipe(name, info), info.Mode()&fs.ModeDevice != 0 && name != os.DevNull:
-		return refusal(name, fmt.Errorf("it is a pipe or a device; "+
-			"give a regular file of at most %d MiB", Limit>>20))
+		return refusal(name, fmt.Errorf(
+			"it is a pipe or a device; use a regular file of at most %d MiB", Limit>>20))
 	}
 	return nil
 }

@@ -59,7 +59,7 @@ func Secret(name string) (string, error) {
 	}
 	entries := Entries(text)
 	if len(entries) != 1 {
-		return "", fmt.Errorf("%s must hold one line beside comments (#), and holds %d",
+		return "", fmt.Errorf("%s must contain one line apart from comments (#), but contains %d",
 			name, len(entries))
 	}
 	return entries[0], nil

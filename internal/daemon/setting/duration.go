@@ -35,7 +35,7 @@ func ParseDuration(text string) (time.Duration, error) {
 	if _, number := strconv.ParseFloat(short, 64); err != nil && number == nil {
 		return 0, errors.New("it needs a unit, such as 20s")
 	} else if err != nil {
-		return 0, errors.New("give a time with its unit, such as 20s, 5m, 2h or 1d")
+		return 0, errors.New("expected a duration with a unit, such as 20s, 5m, 2h or 1d")
 	}
 	return d, nil
 }

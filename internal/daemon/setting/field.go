@@ -77,7 +77,7 @@ func Choice[T ~string](p *T, name, usage string, choices ...T) *Setting {
 			words = append(words, string(word))
 		}
 		last := len(words) - 1
-		return "", fmt.Errorf("give %s or %s", strings.Join(words[:last], ", "), words[last])
+		return "", fmt.Errorf("expected %s or %s", strings.Join(words[:last], ", "), words[last])
 	}
 	s := Parsed(p, name, usage, parse, func(word T) string { return string(word) })
 	s.field.isWord = true
@@ -88,7 +88,7 @@ func Choice[T ~string](p *T, name, usage string, choices ...T) *Setting {
 func Switch(p *bool, name, usage, off, on string) *Setting {
 	parse := func(text string) (bool, error) {
 		if !strings.EqualFold(text, off) && !strings.EqualFold(text, on) {
-			return false, fmt.Errorf("give %s or %s", off, on)
+			return false, fmt.Errorf("expected %s or %s", off, on)
 		}
 		return strings.EqualFold(text, on), nil
 	}
@@ -145,7 +145,7 @@ func ParseBool(text string) (bool, error) {
 	case "false", "f", "0", "no", "off":
 		return false, nil
 	}
-	return false, errors.New("give true or false")
+	return false, errors.New("expected true or false")
 }
 
 // Int binds a whole number.
@@ -153,7 +153,7 @@ func Int(p *int, name, usage string) *Setting {
 	parse := func(text string) (int, error) {
 		n, err := strconv.ParseInt(text, 0, 0)
 		if err != nil {
-			return 0, errors.New("give a whole number")
+			return 0, errors.New("expected an integer")
 		}
 		return int(n), nil
 	}

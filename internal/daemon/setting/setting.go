@@ -160,14 +160,14 @@ var encodedKey = regexp.MustCompile(`^(ew[o0]|eyJ|LS0tLS1)[\w+/=\s-]{200,}$`)
 // RefusePEM keeps a key out of errors and logs, which would repeat it as a path that is not found.
 func RefusePEM(origin, text string) error {
 	if strings.Contains(text, "-----BEGIN ") || encodedKey.MatchString(text) {
-		return fmt.Errorf("%s has the text of a key or certificate: give the path of its file", origin)
+		return fmt.Errorf("%s contains a key or certificate: pass the path of its file", origin)
 	}
 	return nil
 }
 
 func (s *Setting) parse() error {
 	if s.once != "" && s.given.count > 1 {
-		return fmt.Errorf("%s is given twice: give %s", s.given.origin, s.once)
+		return fmt.Errorf("%s is given twice: pass %s", s.given.origin, s.once)
 	}
 	if s.isRemoved() {
 		return nil

@@ -67,16 +67,16 @@ func TestSources(t *testing.T) {
 			args: []string{"--host", "HTTP://u:secret@a/", "--host", "b c"}, variables: []string{"HOSTS=d"},
 			want: "{default 1m0s false [http://a b c]}"},
 		{name: "twice", args: []string{"--name", "a", "--name", "b"},
-			want: "--name is given twice: give one list, with commas"},
+			want: "--name is given twice: pass one list, with commas"},
 		{name: "the error names the variable", variables: []string{"ON=perhaps"},
-			want: `ON is "perhaps": give true or false`},
+			want: `ON is "perhaps": expected true or false`},
 		{name: "the error names the file", files: map[string]string{"wait": "5"},
 			want: `the setting wait is "5": it needs a unit, such as 20s`},
 		{name: "zero", args: []string{"--wait", "0s"}, want: "--wait is 0s: it must be positive"},
 		{name: "too long a value", files: map[string]string{"name": strings.Repeat("x", 1<<20)},
 			want: "the setting name is longer than 64 KiB, the limit for a value"},
 		{name: "a long value", variables: []string{"ON=" + strings.Repeat("x", 1<<10)},
-			want: `ON is "` + strings.Repeat("x", 100) + `…": give true or false`},
+			want: `ON is "` + strings.Repeat("x", 100) + `…": expected true or false`},
 	} {
 		cfg, err := load(c.args, c.variables, c.files)
 		got := fmt.Sprint(cfg)
