@@ -23,7 +23,7 @@ import (
 func main() {
 	out := flag.String("out", "dist", "the `DIR` to write, which must not exist")
 	registry := flag.String("registry", "localhost", "the image is `NAME`/twok in the manifests")
-	arches := flag.String("arch", "amd64,arm64", "processor architectures")
+	arches := flag.String("arch", "amd64,arm64", "CPU architectures")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
@@ -41,7 +41,7 @@ type dist struct {
 
 func run(ctx context.Context, out, registry string, arches []string) (err error) {
 	if _, err := os.Lstat(out); err == nil {
-		return fmt.Errorf("%s exists: remove it, or give another --out", out)
+		return fmt.Errorf("%s exists: remove it, or pass another --out", out)
 	}
 	var d dist
 	if d.Source, err = program.Describe(ctx); err != nil {

@@ -103,9 +103,9 @@ func (d dist) linuxPackage(ctx context.Context, arch, format string) error {
 	cfg := nfpmConfig{
 		Name: "twok", Arch: arch, Version: release.Version, Section: "admin", Priority: "optional",
 		Maintainer: "The twok authors", License: "Apache-2.0", Time: d.Time,
-		Description: program.Summary + "\nAn agent beside each member lets one of them continue " +
-			"alone, and no acknowledged\nwrite is lost. The package starts nothing: " +
-			"see \"twok service install\".",
+		Description: program.Summary + "\nAn agent next to each member lets one of them take over " +
+			"without losing any\nacknowledged write. " +
+			"The package starts no services:\nsee \"twok service install\".",
 		Scripts: map[string]string{"preremove": "build/dist/preremove.sh"},
 		RPM:     map[string]string{"buildhost": "localhost"},
 	}

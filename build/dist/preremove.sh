@@ -6,7 +6,7 @@ remove | 0) # of dpkg and of rpm; an upgrade says something else
 	if [ -e /etc/systemd/system/twok-proxy.service ] &&
 		grep -qs '127\.0\.0\.1:7445' /etc/kubernetes/kubelet.conf; then
 		echo "twok: error: the kubelet of this node needs twok's proxy. Run 'twok kubeadm remove' first." >&2
-		echo "twok: if you set it up by hand, give /etc/kubernetes/kubelet.conf another server." >&2
+		echo "twok: if you set it up manually, point /etc/kubernetes/kubelet.conf at another server." >&2
 		exit 1
 	fi
 	for unit in /etc/systemd/system/twok-*.service; do

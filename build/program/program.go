@@ -16,7 +16,7 @@ import (
 )
 
 // Summary says in one line what twok is.
-const Summary = "keeps a two-member etcd cluster writable when one member goes away"
+const Summary = "keeps a two-member etcd cluster writable when one member fails"
 
 // Source is the state of a checkout.
 type Source struct {

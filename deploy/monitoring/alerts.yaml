@@ -8,7 +8,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "etcd beside {{ $labels.instance }} has had no leader for two minutes and did not take over"
+          summary: "etcd at {{ $labels.instance }} has had no leader for two minutes and has not taken over"
           runbook: docs/metrics.md#twoknoleader
 
       - alert: TwokEtcdStopped
@@ -18,7 +18,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "etcd beside {{ $labels.instance }} is kept stopped, or nobody starts it"
+          summary: "etcd at {{ $labels.instance }} is kept stopped by its agent, or nothing is starting it"
           runbook: docs/metrics.md#twoketcdstopped
 
       - alert: TwokUnprotected
@@ -26,14 +26,14 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "the member of {{ $labels.instance }} could not take over now:{{ range printf `twok_unprotected{instance=%q} == 1` $labels.instance | query }} {{ .Labels.reason }}{{ end }}"
+          summary: "the member at {{ $labels.instance }} cannot take over now:{{ range printf `twok_unprotected{instance=%q} == 1` $labels.instance | query }} {{ .Labels.reason }}{{ end }}"
           runbook: docs/metrics.md#twokunprotected
 
       - alert: TwokLostWrites
         expr: twok_lost_writes == 1
         labels: {severity: critical}
         annotations:
-          summary: "writes that the member of {{ $labels.instance }} has acknowledged may be lost: twok lost-writes lists them"
+          summary: "writes that the member at {{ $labels.instance }} has acknowledged may be lost: twok lost-writes lists them"
           runbook: docs/metrics.md#twoklostwrites
 
       - alert: TwokStuck
@@ -41,7 +41,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "the member of {{ $labels.instance }} makes no progress, and twok status there says why"
+          summary: "the member at {{ $labels.instance }} is not making progress; run twok status there for the cause"
           runbook: docs/metrics.md#twokstuck
 
       - alert: TwokSlowMember
@@ -49,7 +49,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "the {{ $labels.cause }} of the member of {{ $labels.instance }} is too slow for the pair: repair it{{ if ne $labels.cause \"link\" }}, or take the member out with twok drain if it still votes{{ end }}"
+          summary: "the {{ $labels.cause }} of the member at {{ $labels.instance }} is too slow for the pair: repair it{{ if ne $labels.cause \"link\" }}, or take the member out with twok drain if it still votes{{ end }}"
           runbook: docs/metrics.md#twokslowmember
 
       - alert: TwokAlone
@@ -57,7 +57,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "the member of {{ $labels.instance }} has worked alone for an hour and has the only copy of the newest writes"
+          summary: "the member at {{ $labels.instance }} has been running alone for an hour and has the only copy of the newest writes"
           runbook: docs/metrics.md#twokalone
 
       - alert: TwokNotBack
@@ -65,7 +65,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "a member handed over 15 minutes ago and has not come back, says {{ $labels.instance }}"
+          summary: "a member handed over 15 minutes ago and has not rejoined, as reported by {{ $labels.instance }}"
           runbook: docs/metrics.md#twoknotback
 
       - alert: TwokMaintenance
@@ -73,7 +73,7 @@ groups:
         for: 1d
         labels: {severity: warning}
         annotations:
-          summary: "the pair of {{ $labels.instance }} has been {{ $labels.reason }} for a day"
+          summary: "the pair at {{ $labels.instance }} has been {{ $labels.reason }} for a day"
           runbook: docs/metrics.md#twokmaintenance
 
       - alert: TwokArbiterUnreachable
@@ -81,7 +81,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not reach the arbiter, so its member could not take over"
+          summary: "{{ $labels.instance }} cannot reach the arbiter, so its member cannot take over"
           runbook: docs/metrics.md#twokarbiterunreachable
 
       - alert: TwokFlapping
@@ -91,7 +91,7 @@ groups:
           or (changes(twok_generation[1h]) > 2 unless last_over_time(twok_failover_generation[1h]))
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} failovers within an hour, as {{ $labels.instance }} saw them"
+          summary: "{{ $value }} failovers within an hour, as reported by {{ $labels.instance }}"
           runbook: docs/metrics.md#twokflapping
 
       - alert: TwokCertificateEnds
@@ -99,7 +99,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "the certificate {{ $labels.certificate }} ends in {{ $value | humanizeDuration }}, says {{ $labels.instance }}"
+          summary: "the certificate {{ $labels.certificate }} expires in {{ $value | humanizeDuration }}, as reported by {{ $labels.instance }}"
           runbook: docs/metrics.md#twokcertificateends
 
       - alert: TwokSetAside
@@ -107,7 +107,7 @@ groups:
         for: 1h
         labels: {severity: info}
         annotations:
-          summary: "{{ $labels.instance }} keeps {{ $value | humanize1024 }}B of data that were set aside"
+          summary: "{{ $labels.instance }} keeps {{ $value | humanize1024 }}B of data that was set aside"
           runbook: docs/metrics.md#twoksetaside
 
       - alert: TwokAgentGone
@@ -115,5 +115,5 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "the agent {{ $labels.instance }} does not answer, so its member could not take over"
+          summary: "the agent {{ $labels.instance }} is not responding, so its member cannot take over"
           runbook: docs/metrics.md#twokagentgone

@@ -8,16 +8,16 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "the Service default/kubernetes has no ready endpoint, says {{ $labels.instance }}"
+          summary: "the Service default/kubernetes has no ready endpoint, as reported by {{ $labels.instance }}"
           runbook: docs/endpoints.md#twokendpointsserviceempty
 
       - alert: TwokEndpointsProblem
-        # The gauge is 0 for some seconds while a publisher tries whether apiservers still reconcile.
+        # The gauge is 0 for a few seconds while a publisher tests whether API servers still reconcile.
         expr: max_over_time(twok_endpoints_problem[2m]) == 1
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "the publisher {{ $labels.instance }} has the problem {{ $labels.code }}"
+          summary: "the publisher {{ $labels.instance }} reports the problem {{ $labels.code }}"
           runbook: docs/endpoints.md#twokendpointsproblem
 
       - alert: TwokEndpointsGone
@@ -25,5 +25,5 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "the publisher {{ $labels.instance }} does not answer, so its slice is not kept"
+          summary: "the publisher {{ $labels.instance }} is not responding, so its EndpointSlice is not being updated"
           runbook: docs/endpoints.md#twokendpointsgone

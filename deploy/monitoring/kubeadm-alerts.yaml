@@ -9,7 +9,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "the check {{ $labels.check }} fails on {{ $labels.instance }}"
+          summary: "the check {{ $labels.check }} is failing on {{ $labels.instance }}"
           runbook: docs/kubernetes.md#twokkubeadmcheckfails
 
       - alert: TwokFalseProof
@@ -17,7 +17,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.lost_node }} was fenced and has not rebooted, so its pods may have run twice"
+          summary: "the node {{ $labels.lost_node }} was reported as fenced but has not rebooted, so its pods may have run twice"
           runbook: docs/kubernetes.md#twokfalseproof
 
       - alert: TwokKubeadmGone
@@ -25,5 +25,5 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "the watcher {{ $labels.instance }} does not answer, so nothing checks that node"
+          summary: "the watcher {{ $labels.instance }} is not responding, so its node is not being checked"
           runbook: docs/kubernetes.md#twokkubeadmgone

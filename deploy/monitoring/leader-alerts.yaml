@@ -7,7 +7,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.member }} is cut off from the leader and takes no writes, says {{ $labels.instance }}"
+          summary: "{{ $labels.member }} is cut off from the leader and does not accept writes, as reported by {{ $labels.instance }}"
           runbook: docs/leader.md#twokleadermembercutoff
 
       - alert: TwokLeaderMemberUnreached
@@ -15,7 +15,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not reach {{ $labels.member }}, or cannot see that it follows"
+          summary: "{{ $labels.instance }} cannot reach {{ $labels.member }}, or cannot confirm that it follows the leader"
           runbook: docs/leader.md#twokleadermemberunreached
 
       - alert: TwokLeaderFlapping
@@ -30,5 +30,5 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} could not become the leader"
+          summary: "{{ $labels.instance }} is not ready to become the leader"
           runbook: docs/leader.md#twokleadernotready

@@ -19,14 +19,14 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "the proxy {{ $labels.instance }} could not fail over to {{ $labels.server }}"
+          summary: "the proxy {{ $labels.instance }} cannot fail over to {{ $labels.server }}"
           runbook: docs/clients.md#twokproxyserverdown
 
       - alert: TwokProxyRefuses
         expr: increase(twok_proxy_refused_total{reason!="no-server"}[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "the proxy {{ $labels.instance }} refuses clients: {{ $labels.reason }}"
+          summary: "the proxy {{ $labels.instance }} is refusing clients: {{ $labels.reason }}"
           runbook: docs/clients.md#twokproxyrefuses
 
       - alert: TwokProxyWarning
@@ -34,7 +34,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "the proxy {{ $labels.instance }} has the warning {{ $labels.code }}"
+          summary: "the proxy {{ $labels.instance }} reports the warning {{ $labels.code }}"
           runbook: docs/clients.md#twokproxywarning
 
       - alert: TwokProxyGone
@@ -42,5 +42,5 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "the proxy {{ $labels.instance }} does not answer"
+          summary: "the proxy {{ $labels.instance }} is not responding"
           runbook: docs/clients.md#twokproxygone

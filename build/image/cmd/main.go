@@ -17,7 +17,7 @@ func main() {
 	name := flag.String("name", "localhost/twok:dev",
 		"the image's `NAME:TAG`, as the manifests call it")
 	out := flag.String("out", "bin/twok-image.tar", "the archive to write")
-	arches := flag.String("arch", "amd64,arm64", "processor architectures")
+	arches := flag.String("arch", "amd64,arm64", "CPU architectures")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
