@@ -14,6 +14,7 @@ type Count struct {
 	Failovers   int            `json:"failovers"` // claims that were won
 	PowerLosses int            `json:"power_losses"`
 	Acked       int            `json:"acknowledged_writes"`
+	Red         int            `json:"red"`
 	Verdicts    map[string]int `json:"verdicts"`
 }
 
@@ -21,6 +22,9 @@ func countOf(r Result) Count {
 	c := Count{
 		Scenarios: 1, Failovers: r.Claims, PowerLosses: r.PowerLosses,
 		Verdicts: map[string]int{r.Verdict(): 1},
+	}
+	if r.Red() {
+		c.Red = 1
 	}
 	if r.Check != nil {
 		c.Acked = r.Check.Acked
@@ -35,7 +39,7 @@ func (c Count) plus(d Count) Count {
 		verdicts[v] += n
 	}
 	return Count{
-		Scenarios: c.Scenarios + d.Scenarios, Failovers: c.Failovers + d.Failovers,
+		Scenarios: c.Scenarios + d.Scenarios, Failovers: c.Failovers + d.Failovers, Red: c.Red + d.Red,
 		PowerLosses: c.PowerLosses + d.PowerLosses, Acked: c.Acked + d.Acked, Verdicts: verdicts,
 	}
 }
@@ -46,18 +50,22 @@ type setup struct{ links, takeover string }
 // Campaign sums up all runs in a file of SaveTotals.
 type Campaign struct {
 	counts map[setup]Count
+	byKind map[string]Count
 	red    []string // directories
 }
 
 // ReadCampaign reads a file of totals. A missing file is an empty campaign.
 func ReadCampaign(path string) (Campaign, error) {
-	c := Campaign{counts: map[setup]Count{}}
+	c := Campaign{counts: map[setup]Count{}, byKind: map[string]Count{}}
 	runs, _, err := readTotals(path)
 	if err != nil {
 		return c, fmt.Errorf("read the totals: %w", err)
 	}
 	for _, run := range runs {
 		c.red = append(c.red, run.RedDirs...)
+		for kind, count := range run.ByKind {
+			c.byKind[kind] = c.byKind[kind].plus(count)
+		}
 		for takeover, count := range run.ByTakeover {
 			s := setup{run.Links, takeover}
 			c.counts[s] = c.counts[s].plus(count)
@@ -74,14 +82,16 @@ func (c Campaign) Total() (total Count) {
 	return total
 }
 
-// Table is a table in Markdown, by links and way of takeover. The red scenarios follow it.
+// Table has two tables in Markdown: by links and way of takeover, and by kind of fault. The red
+// scenarios follow them.
 func (c Campaign) Table() string {
+	const columns = "Scenarios | Red | Failovers | Power losses | Acknowledged writes | Verdicts |\n" +
+		"|---|---|---|---|---|---|---|---|\n"
 	var b strings.Builder
-	b.WriteString("| Links | Takeover | Scenarios | Failovers | Power losses | Acknowledged writes " +
-		"| Verdicts |\n|---|---|---|---|---|---|---|\n")
-	row := func(links, takeover string, n Count) {
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s | %s |\n", links, takeover, grouped(n.Scenarios),
-			grouped(n.Failovers), grouped(n.PowerLosses), grouped(n.Acked), n.verdictsText())
+	b.WriteString("| Links | Takeover | " + columns)
+	row := func(first, second string, n Count) {
+		fmt.Fprintf(&b, "| %s | %s | %s | %d | %s | %s | %s | %s |\n", first, second, grouped(n.Scenarios),
+			n.Red, grouped(n.Failovers), grouped(n.PowerLosses), grouped(n.Acked), n.verdictsText())
 	}
 	for _, s := range slices.SortedFunc(maps.Keys(c.counts), func(x, y setup) int {
 		return cmp.Or(cmp.Compare(x.links, y.links), cmp.Compare(x.takeover, y.takeover))
@@ -92,7 +102,13 @@ func (c Campaign) Table() string {
 		}
 		row(links, cmp.Or(s.takeover, "none"), c.counts[s])
 	}
-	row("all", "all", c.Total())
+	total := c.Total()
+	row("all", "all", total)
+	b.WriteString("\n| Kind of fault | Share of the failovers | " + columns)
+	for _, kind := range slices.Sorted(maps.Keys(c.byKind)) {
+		n := c.byKind[kind]
+		row(kind, fmt.Sprintf("%.0f %%", 100*float64(n.Failovers)/float64(max(1, total.Failovers))), n)
+	}
 	if len(c.red) > 0 {
 		b.WriteString("\nred: " + strings.Join(c.red, "\nred: ") + "\n")
 	}

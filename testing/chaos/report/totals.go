@@ -33,6 +33,7 @@ type totals struct {
 
 	Links      string           `json:"links,omitempty"`
 	ByTakeover map[string]Count `json:"by_takeover"`
+	ByKind     map[string]Count `json:"by_kind,omitempty"`
 }
 
 // readTotals returns the runs of a file, which may be missing, each with its line.
@@ -64,10 +65,11 @@ func (r *Run) SaveTotals(path string) (err error) {
 		Started: r.Started.UTC(), Seconds: r.Seconds, Seed: r.Seed, Flags: r.Flags, Select: r.Select,
 		Planned: len(r.Planned), Ran: r.Ran, Claims: r.Claims, Ops: r.Ops, Acked: r.Acked,
 		Unknown: r.Unknown, ByFault: r.ByFault, Broken: r.Broken, Traces: r.Traces,
-		Links: r.Links, ByTakeover: map[string]Count{},
+		Links: r.Links, ByTakeover: map[string]Count{}, ByKind: map[string]Count{},
 	}
 	for _, x := range r.Results {
 		own.ByTakeover[x.Takeover] = own.ByTakeover[x.Takeover].plus(countOf(x))
+		own.ByKind[kindOf(x.Name)] = own.ByKind[kindOf(x.Name)].plus(countOf(x))
 		if x.Red() {
 			own.Red = append(own.Red, x.Name)
 			own.RedDirs = append(own.RedDirs, x.Dir)
