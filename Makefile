@@ -1,6 +1,6 @@
 # Everything the project does is a target here; `make help` lists them. Go, git and make are enough
 # for build, demo and test. The pinned tools (etcd, staticcheck) are built once into a cache outside
-# the checkout (TWOK_CACHE, else the user's cache directory). docs/testing.md says what else is needed.
+# the checkout (TWOK_CACHE, else the user's cache directory). docs/running-tests.md says what else is needed.
 
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
@@ -61,11 +61,19 @@ RACE_SKIP := $(RACE_SKIP)|RandomFaults|AtAnyMoment|ALateFence|BootAfterTheFence|
 	test-proxy test-proxy-full bench-proxy test-endpoints bench-endpoints \
 	lint rules proof proof-long mutants soak replay experiments clean FORCE
 
-build: bin/twok ## the program, as bin/twok
+build: bin/twok ## build bin/twok
+
+# What most people need. make help lists these first.
+COMMON := build install demo test lint docs gate dist image clean
 
 help: ## this list
-	@awk -F ':[^#]*## ' '/^[a-z][a-z0-9 -]*:[^#]*## / { n = split($$1, names, " "); \
-		for (i = 1; i <= n; i++) printf "%-21s %s\n", names[i], $$2 }' Makefile
+	@awk -F ':[^#]*## ' -v common='$(COMMON)' ' \
+		function show(name) { if (!shown[name]++) printf "  %-21s %s\n", name, text[name] } \
+		/^[a-z][a-z0-9 -]*:[^#]*## / { n = split($$1, names, " "); \
+			for (i = 1; i <= n; i++) { text[names[i]] = $$2; all[++count] = names[i] } } \
+		END { print "Common targets:"; n = split(common, names, " "); for (i = 1; i <= n; i++) show(names[i]); \
+			print "\nOther targets (docs/running-tests.md has their variables):"; \
+			for (i = 1; i <= count; i++) show(all[i]) }' Makefile
 
 # go build knows what is current. Its output goes to stderr: stdout belongs to the demo.
 # The tags leave out man pages and gRPC's trace pages, which twok does not use and which take memory.
@@ -78,7 +86,7 @@ image: ## the container image for amd64 and arm64, without docker: make image IM
 .PHONY: install dist test-packages
 
 # sudo's PATH often has no Go, so a program that was built before will do.
-install: ## program, units, completions and manual: make && sudo make install PREFIX=/usr/local
+install: ## install the binary, units, completions and man page: make && sudo make install PREFIX=/usr/local
 	@if command -v go >/dev/null; then $(MAKE) --no-print-directory bin/twok; \
 	elif [ ! -x bin/twok ]; then echo "error: go is not on the PATH: run make first, as a user who has it" >&2; exit 1; fi
 	@DESTDIR='$(DESTDIR)' build/install.sh bin/twok '$(PREFIX)'
@@ -115,7 +123,7 @@ test: ## what a contributor runs: the short tests, on the newest etcd; make test
 gate: ## what every change must pass, as root; some steps only: make gate GATE='lint test-race'
 	@IDLE='build-tests lint test-models' testing/tools/steps.sh $(GATE)
 
-check-all: ## all that is not in the gate, for a release, as root
+check-all: ## the tests that a release needs in addition to the gate, as root
 	@testing/tools/steps.sh $(RELEASE)
 
 .PHONY: build-tests
@@ -149,10 +157,10 @@ test-clouds: ## the arbiters in Azure Blob and Google Cloud Storage, on emulator
 test-scenarios: bin/twok bin/scenario ## gate: a scenario for each kind of fault; as root
 	@exec bin/scenario --twok bin/twok --gate
 
-test-proxy: ## gate: clients of a real pair behind twok proxy, through a cut; as root
+test-proxy: ## gate: clients of a real pair behind twok proxy, through a partition; as root
 	@go test -count=1 ./testing/e2e/proxy -run PairLinkCut
 
-test-proxy-full: bin/twok ## twok proxy in every cut, before three apiservers and behind a kubelet; as root
+test-proxy-full: bin/twok ## twok proxy in every partition, in front of three API servers and behind a kubelet; as root
 	@TWOK_KUBERNETES=1 go test -count=1 -timeout 30m -v ./testing/e2e/proxy
 	@TWOK_KUBERNETES=proxy go test -count=1 -timeout 20m -v ./testing/kubernetes/stand -run KubeletBehindProxy
 
@@ -211,13 +219,13 @@ test-routine-full: bin/dist ## every routine action in both modes, with upgrades
 	@TWOK_ROUTINE=full $(ROUTINE_TEST)
 
 .PHONY: test-remedies
-test-remedies: bin/dist ## each combination of lost parts, cured only by what twok prints; as root
+test-remedies: bin/dist ## each combination of lost parts, fixed only by what twok prints; as root
 	@TWOK_DIST=$(CURDIR)/bin/dist go test -count=1 -timeout 60m ./testing/e2e/install -run Remedies
 
 PLATFORMS_TEST = TWOK_DIST=$(CURDIR)/bin/dist go test -count=1 -timeout 60m ./testing/e2e/platforms
 .PHONY: test-platforms test-platforms-full
 
-test-platforms: bin/dist ## gate: two set-ups of etcd, each from the installation to the removal; as root
+test-platforms: bin/dist ## gate: two setups of etcd, each from the installation to the removal; as root
 	@$(PLATFORMS_TEST) -run 'Platforms/^(Pigsty|kubeadm)$$'
 
 test-platforms-full: bin/dist ## all named platforms, Docker, and each pair of supported choices; as root
@@ -293,10 +301,10 @@ test-links: ## no needless reaction on any link profile in ten minutes; as root:
 		testing/tools/side-by-side.sh bin/test-links 3 /cities /far /lossy
 	@TWOK_LINKS_FOR=$(LINKS_FOR) bin/test-links -test.v -test.run RejoinFromAfar
 
-matrix: bin/twok ## every cut on every etcd release with etcd's own timing
+matrix: bin/twok ## every fault on every etcd release with etcd's own timing
 	@go run ./testing/bench/figures
 
-bench: bin/twok ## failover times, the hand-over and the cost at rest, for docs/testing.md
+bench: bin/twok ## failover times, the hand-over and the idle cost, for docs/testing.md
 	@go run ./testing/bench/figures --cuts link,kill-leader --rounds $(BENCH_ROUNDS)
 	@go run ./testing/bench/figures --cuts link --versions 3.6 --rounds $(BENCH_ROUNDS) \
 		--agent '--claim-after 5s' --arbiter-rtt 50ms
@@ -321,7 +329,7 @@ lint: ## formatting, vet, staticcheck and the rules for imports
 	go test ./testing/repo/layout
 
 .PHONY: docs
-docs: ## write the generated parts of docs/ anew: commands and flags, reasons, checks, metrics, rules
+docs: ## regenerate the generated parts of docs/: commands and flags, reasons, checks, metrics, rules
 	@go test -count=1 ./cmd/twok -run '^TestReference$$' -update
 	@go test -count=1 ./testing/repo/docs -run 'Table$$|^TestMetricsPage$$' -update
 
