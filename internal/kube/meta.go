@@ -62,9 +62,6 @@ func (m Meta) String() string {
 	return m.Namespace + "/" + m.Name
 }
 
-// IsEnding says whether the object has been deleted, and waits for its grace period or a finalizer.
-func (m Meta) IsEnding() bool { return m.Deleted != "" }
-
 // Copy returns metadata whose labels and annotations may be changed.
 func (m Meta) Copy() Meta {
 	labels := map[string]string{}

@@ -36,15 +36,6 @@ func (f Fallback) String() string { return fallbackTexts[f].name }
 // Meaning is the cause in words.
 func (f Fallback) Meaning() string { return fallbackTexts[f].meaning }
 
-// Fallbacks lists all values.
-func Fallbacks() []Fallback {
-	var all []Fallback
-	for f := range numFallbacks {
-		all = append(all, f)
-	}
-	return all
-}
-
 // Takeover is a claim whose append is complete.
 type Takeover struct {
 	Generation uint64 // of the claim; zero: there was none

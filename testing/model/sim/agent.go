@@ -376,12 +376,6 @@ func (a *agent) data(asked uint64) failover.Data {
 			}
 		}
 	}
-	if w.off.Compacted {
-		out.First = 1
-		if out.TokenIndex == 0 {
-			out.TokenIndex, out.Token.EntryTerm = 1, out.Token.Term
-		}
-	}
 	ents, ok := d.after(d.db.ci)
 	if !ok {
 		out.Problem = failover.DataInconsistent

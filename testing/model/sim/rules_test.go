@@ -13,7 +13,7 @@ type rule struct {
 	name  string
 	rules string
 	off   Off
-	shows []string // none: none was found, see TestRules
+	shows []string // schedules
 }
 
 // whyNotShown returns why a schedule does not show that the rule is needed, or the empty string.
@@ -51,7 +51,6 @@ var rules = []rule{
 		"5 rewritten 200 0:swallow,0,200 10:update 13:update 16:update 80:cut 80:term,0",
 		"175 rewritten 200 0:swallow,1,200 10:update 13:update 16:update 80:cut 80:term,1",
 	}},
-	{"compacted", "P5: the log need not reach back to the token's entry", Off{Compacted: true}, nil},
 	{"A0", "A0: a restart below a promotion", Off{A0: true}, []string{
 		"5 pending 200 25:cut",
 		"112 rewritten 200 118:isle,0 126:crash,0",
@@ -152,8 +151,6 @@ var rules = []rule{
 	{"unsafe", "A0: etcd is restarted although it has --force-new-cluster", Off{Unsafe: true}, []string{
 		"1 whole 200 60:unsafe,0,140 80:off,1",
 	}},
-	{"redial", "P14 alone: see TestRules", Off{TokenRedial: true}, nil},
-	{"port", "A0's second half alone: see TestRules", Off{Port: true}, nil},
 }
 
 func offOf(name string) (Off, error) {
@@ -172,21 +169,23 @@ func offOf(name string) (Off, error) {
 
 // Each rule that is taken away shows in schedules that are harmless with it.
 //
-// Alone, neither the connection dialled once (with the check of the entry's term, "redial") nor the late opening of
-// the client port ("port") was found to be needed: etcd serves nobody before its own publication was applied, and that
-// lies behind the promotion, so a late transaction comes to a member that needs the other one. Both off ("late-token"), it diverges.
-// For "votes" the survivor's note must not reach the store, because P34 refuses that claim too.
-// For "compacted" the explorer has the schedule (testing/model/explore/testdata/off_P5.log.txt); here a third voter would have to send its
-// snapshot just after its removal, in 100,000 random schedules with one it did not.
-// For "keep" (P13) 20,000 random schedules without forced claims show nothing: what a loser has committed lies below the fork in all of
-// them. Where only what P13 says of forced claims is off ("force-keep") the two schedules, made by hand, violate nothing, but the member never comes
-// back: Raft takes what a learner of another history has committed for a match. 12,000 random schedules with forced claims show nothing else.
+//   - "late-token" takes two rules away, because either one is enough: etcd serves nobody before its
+//     own publication is applied, which follows the promotion.
+//   - In "votes" the survivor's note must not reach the store, because P34 refuses that claim too.
+//   - "keep" needs a forced claim. In "force-keep" the member never rejoins, because Raft takes what a
+//     learner of another history has committed for a match.
+//   - In "place" a promoted learner lacks some of the survivor's entries, and is killed (158:afuse)
+//     after the entries of its forced append.
+//   - The explorer shows P5's rule for a compacted log, in testing/model/explore/testdata/off_P5.log.txt.
 //
-// To renew: go test ./testing/model/sim -run TestRenew -v -sim.renew 5000. Or: go test ./testing/model/sim -run TestHunt -v -sim.hunt 5000 -sim.off NAME (with -sim.focus 6 -sim.start learning for
-// anyone, -sim.focus 2 for pair and past, -sim.focus 7 -sim.start pending for late-token,
-// -sim.forced 1 for those of forced claims; "void" and "place" are made by hand: 3,000 random schedules with forced claims do not show them.
-// "place" is a survivor's learner that was promoted, did not get all that the survivor had committed alone, and is killed behind the entries of its
-// forced append: the survivor is in its configuration and knows more. 158:afuse is the kill).
+// To find another seed for a schedule that misses, or a new schedule:
+//
+//	go test ./testing/model/sim -run TestRenew -v -sim.renew 5000
+//	go test ./testing/model/sim -run TestHunt -v -sim.hunt 5000 -sim.off NAME
+//
+// The hunt needs -sim.focus 6 -sim.start learning for "anyone", -sim.focus 2 for "pair" and "past",
+// -sim.focus 7 -sim.start pending for "late-token", and -sim.forced 1 for forced claims. It does not
+// find "void", "place" or "force-keep".
 func TestRules(t *testing.T) {
 	for _, r := range rules {
 		t.Run(r.name, func(t *testing.T) {
@@ -199,7 +198,7 @@ func TestRules(t *testing.T) {
 					t.Errorf("%s\n%s", text, why)
 				}
 			}
-			if len(r.shows) == 0 && r.name != "redial" && r.name != "port" && r.name != "compacted" {
+			if len(r.shows) == 0 {
 				t.Errorf("%s: no schedule", r.name)
 			}
 		})

@@ -30,7 +30,6 @@ type Off struct {
 	Pair         bool // P5: only "am I a voter of the last configuration"
 	Past         bool // P5: a third voter that came and went after the token was written does not matter
 	Votes        bool // P5: a learner's changed peer URLs do not matter
-	Compacted    bool // P5: the log need not reach back to the token's entry, or to the claim
 	Swap         bool // P1, A1: the register takes every swap, whatever was read
 	KeepLog      bool // P13: a loser always keeps its log
 	Sync         bool // A2: what etcd syncs is not durable
