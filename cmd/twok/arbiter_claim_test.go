@@ -152,8 +152,8 @@ func TestClaimRefusals(t *testing.T) {
 		{"without the words", claimable(time.Hour, time.Now()), []string{"--member", "b"}, ui.ExitUsage, []string{"--accept-data-loss is required", "hint: no claim is needed while the survivor is running"}},
 		{"an argument", claimable(time.Hour, time.Now()), append(base, "b"), ui.ExitUsage, []string{`no argument, got "b"`}},
 		{"JSON that would ask", claimable(time.Hour, time.Now()), append(base, "--json"), ui.ExitUsage, []string{"--json requires --yes"}},
-		{"an unknown member", claimable(time.Hour, time.Now()), []string{"--accept-data-loss", "--member", "b", "--yes"}, exitMember, []string{"no member that can be seen is called \"b\"", "hint: pass the member's name or ID"}},
-		{"another cluster's", foreign, append(base, "--yes"), exitMember, []string{"is of cluster 0000000000000007", "hint: "}},
+		{"an unknown member", claimable(time.Hour, time.Now()), []string{"--accept-data-loss", "--member", "b", "--yes"}, exitMember, []string{"no reachable member is named \"b\"", "hint: pass the member's name or ID"}},
+		{"another cluster's", foreign, append(base, "--yes"), exitMember, []string{"belongs to cluster 0000000000000007", "hint: "}},
 		{"no directory", claimable(time.Hour, time.Now()), []string{"--accept-data-loss", "--member", "b", "--data-dir", dir + "/none", "--yes"}, exitMember, []string{"hint: pass etcd's data directory"}},
 		{"paused", paused, append(base, "--yes"), exitMember, []string{"the record is paused", "hint: " + failover.Paused.Remedy()}},
 	} {
@@ -325,7 +325,7 @@ func TestClaimWaits(t *testing.T) {
 	}{
 		{"it leads", []func(arbiter.Record) arbiter.Record{claimOwn, claimConfirm}, "1m", 0, "bbbbbbbbbbbbbbbb leads, as generation 6; its own history begins at index 61, term 25769803776"},
 		{"it claimed", []func(arbiter.Record) arbiter.Record{claimOwn}, "1ms", exitPending, "not carried out yet: it claimed, and does not lead yet"},
-		{"nothing happens", nil, "1ms", exitPending, "the member's agent did not take it"},
+		{"nothing happens", nil, "1ms", exitPending, "the member's agent did not pick it up"},
 		{"somebody overrides it", []func(arbiter.Record) arbiter.Record{claimBack}, "1m", exitConflict, "it is at generation 6 and names aaaaaaaaaaaaaaaa"},
 		{"the pair is whole", []func(arbiter.Record) arbiter.Record{claimVoid}, "1m", exitConflict, "the order is void, and no writes were discarded"},
 	} {

@@ -165,7 +165,7 @@ func TestInitNeedsAPair(t *testing.T) {
 		return slices.ContainsFunc(list.Members, func(m *pb.Member) bool { return slices.Equal(m.ClientURLs, []string{nobody}) })
 	})
 	if b.LeaderSite() == "b" { // the leader itself must be reached at its URL
-		b.refuses("the leader does not answer at its client URL", exitNoLeader, "no leader that can be reached", "pair", "a")
+		b.refuses("the leader does not answer at its client URL", exitNoLeader, "no leader is reachable", "pair", "a")
 		_, err := b.Client("b").MoveLeader(b.WaitContext(), b.ID("a"))
 		b.Must(err)
 	}

@@ -31,7 +31,7 @@ func TestHintOfCredentials(t *testing.T) {
 	if ui.CodeOf(err) != ui.ExitUsage || !strings.Contains(ui.HintOf(err), "twok arbiter --help") || strings.Contains(ui.HintOf(err), "supported") {
 		t.Errorf("%v, hint %q", err, ui.HintOf(err))
 	}
-	if _, err := arbiterRegister("ftp://127.0.0.1:1/pair"); !strings.HasPrefix(ui.HintOf(err), "supported are ") {
+	if _, err := arbiterRegister("ftp://127.0.0.1:1/pair"); !strings.HasPrefix(ui.HintOf(err), "supported URLs: ") {
 		t.Errorf("%v, hint %q", err, ui.HintOf(err))
 	}
 }

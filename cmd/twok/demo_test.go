@@ -86,7 +86,7 @@ func TestDemoOfLiveTakeover(t *testing.T) {
 	cmd := exec.CommandContext(lab.Context(t), lab.Twok(t), "demo", "--etcd", lab.Binary(t, "3.7"), "--takeover", "live")
 	cmd.Env = append(os.Environ(), "TMPDIR="+t.TempDir())
 	out, err := cmd.CombinedOutput()
-	steps := `(?s) claim +claim-after is over: etcd keeps running.* first-write .* takeover +etcd was not restarted: process [1-9].* 0 lost`
+	steps := `(?s) claim +claim-after has elapsed: etcd keeps running.* first-write .* takeover +etcd was not restarted: process [1-9].* 0 lost`
 	if err != nil || !regexp.MustCompile(steps).Match(out) {
 		t.Fatalf("%v:\n%s", err, out)
 	}

@@ -41,13 +41,13 @@ func TestDrainRefuses(t *testing.T) {
 		says string
 	}{
 		{"no member", whole, ends, ui.ExitUsage, "needs one member"},
-		{"an unknown member", whole, append(ends, "c"), exitMember, `is called "c"`},
+		{"an unknown member", whole, append(ends, "c"), exitMember, `is named "c"`},
 		{"paused", with(func(r *arbiter.Record) { r.Pause = true }), append(ends, "b"), exitUndrained, "the pair is paused"},
 		{"not whole", with(func(r *arbiter.Record) { r.WholeGeneration-- }), append(ends, "b"), exitUndrained, "not whole"},
 		{"the other one is drained", with(func(r *arbiter.Record) { r.Drain, r.Leaving = true, a.MemberId }), append(ends, "b"), exitUndrained, "is drained; twok undrain"},
 		{"the other one is to leave", with(func(r *arbiter.Record) { r.Leaving = a.MemberId }),
 			append(ends, "b"), exitUndrained, "is being drained"},
-		{"another member in the note", with(func(r *arbiter.Record) { r.WholeMembers = [2]uint64{1, a.MemberId} }), append(ends, "b"), exitUndrained, "is no member of the pair"},
+		{"another member in the note", with(func(r *arbiter.Record) { r.WholeMembers = [2]uint64{1, a.MemberId} }), append(ends, "b"), exitUndrained, "is not a member of the pair"},
 		{"no agent", whole, append(ends, "b"), exitPending, "no agent started the drain, so it was canceled"},
 		{"claimed, and no agent", with(func(r *arbiter.Record) { r.Drain, r.Leaving = true, b }), append(ends, "b"), exitPending, "is not removed yet"},
 	} {

@@ -30,10 +30,10 @@ clusters: [{name: x, cluster: {server: "`+api.URL+`", insecure-skip-tls-verify: 
 	}{
 		{"--node a/b", 2, `--node is "a/b"`},
 		{"--address 10.0.0.1:6443", 2, "without a port"},
-		{"--address 127.0.0.1", 2, "that pods on other nodes reach"},
+		{"--address 127.0.0.1", 2, "that pods on other nodes can reach"},
 		{"--port 0", 2, "--port is 0"},
 		{"--apiserver-port 70000", 2, "--apiserver-port is 70000"},
-		{"--zones a,b/c", 2, `--zones has "b/c"`},
+		{"--zones a,b/c", 2, `--zones contains "b/c"`},
 		{"--mode off", 2, "observe or enforce"},
 		{"--probe-timeout 1ms", 2, "--probe-timeout is 1ms"},
 		{"--server http://127.0.0.1:7445", 2, "--server must be https"},

@@ -30,7 +30,7 @@ func TestLeaderRefusesBadSettings(t *testing.T) {
 		{2, "peer-url", []string{"--peer-url", nobody + "," + nobody}},
 		{1, "127.0.0.1:1", []string{"--check", "--client-url", "http://root:hunter2@127.0.0.1:1"}},
 		{2, "--user takes a name only", []string{"--user", "root:hunter2"}},
-		{2, "belong together", []string{"--user", "root"}},
+		{2, "must be set together", []string{"--user", "root"}},
 		{2, "--hold is 0s", []string{"--hold", "0s"}},
 		{2, "--mode", []string{"--mode", "on"}},
 		{2, "--json requires --check", []string{"--json"}},
@@ -159,8 +159,8 @@ func TestLeaderTakesItsSettingsFromEtcd(t *testing.T) {
 		n.Serving()
 	}
 	stdout, stderr, code := twok(t, "leader", "--check", "--timeout", "5s", "--data-dir", nodes[1].DataDir)
-	for _, want := range []string{"answers as the member b", "--metrics-port", "--peer-url"} {
-		if code != 0 || !strings.Contains(stdout, want) || strings.Count(stdout, "both ports answer") != 2 {
+	for _, want := range []string{"responds as the member b", "--metrics-port", "--peer-url"} {
+		if code != 0 || !strings.Contains(stdout, want) || strings.Count(stdout, "both ports respond") != 2 {
 			t.Fatalf("want %q; exit code %d: %s%s", want, code, stdout, stderr)
 		}
 	}

@@ -139,19 +139,19 @@ func TestProxyRuns(t *testing.T) {
 	}
 	stillAtA()
 
-	page, err := os.ReadFile("../../docs/clients.md")
+	page, err := os.ReadFile("../../docs/proxy.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	metrics := get(health+"/metrics", "twok_proxy_switches_total 1")
 	for _, m := range regexp.MustCompile(`TYPE (twok_\w+)`).FindAllStringSubmatch(metrics, -1) {
 		if !strings.Contains(string(page), "`"+m[1]+"`") {
-			t.Errorf("docs/clients.md lacks %s", m[1])
+			t.Errorf("docs/proxy.md lacks %s", m[1])
 		}
 	}
 	for _, name := range regexp.MustCompile(`twok_proxy_\w+`).FindAllString(string(page), -1) {
 		if !strings.Contains(metrics, "TYPE "+name+" ") {
-			t.Errorf("docs/clients.md names %s, which does not exist", name)
+			t.Errorf("docs/proxy.md names %s, which does not exist", name)
 		}
 	}
 

@@ -1,5 +1,5 @@
 # Alerts on `twok proxy`, for Prometheus. Each proxy is a target of the job "twok-proxy".
-# What each alert means and what to do: docs/clients.md.
+# What each alert means and what to do: docs/proxy.md.
 groups:
   - name: twok-proxy
     rules:
@@ -9,7 +9,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "the proxy {{ $labels.instance }} has had no ready server for two minutes"
-          runbook: docs/clients.md#twokproxynoserver
+          runbook: docs/proxy.md#twokproxynoserver
 
       - alert: TwokProxyServerDown
         # One ready address is enough for a name.
@@ -20,14 +20,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "the proxy {{ $labels.instance }} cannot fail over to {{ $labels.server }}"
-          runbook: docs/clients.md#twokproxyserverdown
+          runbook: docs/proxy.md#twokproxyserverdown
 
       - alert: TwokProxyRefuses
         expr: increase(twok_proxy_refused_total{reason!="no-server"}[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "the proxy {{ $labels.instance }} is refusing clients: {{ $labels.reason }}"
-          runbook: docs/clients.md#twokproxyrefuses
+          runbook: docs/proxy.md#twokproxyrefuses
 
       - alert: TwokProxyWarning
         expr: twok_proxy_warning == 1
@@ -35,7 +35,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "the proxy {{ $labels.instance }} reports the warning {{ $labels.code }}"
-          runbook: docs/clients.md#twokproxywarning
+          runbook: docs/proxy.md#twokproxywarning
 
       - alert: TwokProxyGone
         expr: up{job="twok-proxy"} == 0
@@ -43,4 +43,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "the proxy {{ $labels.instance }} is not responding"
-          runbook: docs/clients.md#twokproxygone
+          runbook: docs/proxy.md#twokproxygone

@@ -34,7 +34,7 @@
 //     whether its connections are closed. By default a state that is not usable gets no new
 //     clients, and loses its connections: an apiserver's once another one can take them, etcd's
 //     at once, unless the state is inconclusive.
-//  5. Add rows to TestObserve, TestDecide and the table of states in docs/clients.md. /health,
+//  5. Add rows to TestObserve, TestDecide and the table of states in docs/proxy.md. /health,
 //     --check and the log show the state without a change.
 //
 // # Invariants

@@ -8,7 +8,7 @@ import (
 	"twok/internal/daemon"
 )
 
-// metrics are those of one proxy. docs/clients.md lists them.
+// metrics are those of one proxy. docs/proxy.md lists them.
 type metrics struct {
 	collectors           []prometheus.Collector // all of the following
 	accepted, switches   prometheus.Counter

@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// WarningCode names a kind of warning. docs/clients.md lists them.
+// WarningCode names a kind of warning. docs/proxy.md lists them.
 type WarningCode string
 
 // The codes.

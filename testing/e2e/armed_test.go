@@ -60,7 +60,7 @@ func TestNotArmedWithDamagedWAL(t *testing.T) {
 	h := p.health(site.Name, "has read its data", func(h lab.Health) bool {
 		return h.Armed || h.Reason == "wal-unreadable"
 	})
-	if h.Armed || !strings.Contains(h.Remedy, "read the WAL beside etcd") {
+	if h.Armed || !strings.Contains(h.Remedy, "read the WAL while etcd is running") {
 		t.Errorf("%+v", h)
 	}
 }
@@ -77,7 +77,7 @@ func TestRejoinThatCannotCompare(t *testing.T) {
 	b.AgentFlags("--peer-url", refusesHashes(t, b.PeerURL))
 	p.Must(b.StartAgent())
 	p.WaitForWhole()
-	p.refusesCheck("b", "rejoin", "gives no hash")
+	p.refusesCheck("b", "rejoin", "returns no hash")
 	code, out, errs := p.run("hand-over", "--data-dir", b.DataDir)
 	if rec := p.record(); rec.HandOver || !strings.Contains(out+errs, "could not rejoin") {
 		t.Fatalf("twok hand-over: exit %d\n%s%s", code, out, errs)
@@ -89,7 +89,7 @@ func TestRejoinThatCannotCompare(t *testing.T) {
 	if h.Reason != "catching-up" || !strings.Contains(h.Stuck.Error, "HTTP status 403") {
 		t.Errorf("%+v, %+v", h, h.Stuck)
 	}
-	if len(p.logLines(b.AgentLog, `"level":"warn"`)) == 0 || !p.logContains("b", "gives no hash") {
+	if len(p.logLines(b.AgentLog, `"level":"warn"`)) == 0 || !p.logContains("b", "returns no hash") {
 		t.Error("the log does not have the error")
 	}
 	b.StopAgent()

@@ -197,7 +197,7 @@ func rotated(t *testing.T, minor string) {
 	p.Write()
 	p.failover(lab.CutLink)
 	for _, name := range lab.Sites {
-		if l := p.logLines(p.Site(name).AgentLog, "cannot be read again"); len(l) > 0 && !strings.Contains(l[0], "does not match") {
+		if l := p.logLines(p.Site(name).AgentLog, "failed to reload the certificates"); len(l) > 0 && !strings.Contains(l[0], "does not match") {
 			t.Errorf("%s: %q", name, l)
 		}
 	}

@@ -98,7 +98,7 @@ func TestDrainInterrupted(t *testing.T) {
 			p.maintain(0, "undrain")
 			p.wholeAndAudited()
 		}
-		for _, words := range []string{"is to leave", "takes over"} {
+		for _, words := range []string{"is leaving", "takes over"} {
 			p.step("the command killed after: "+words, func() {
 				stays, leaves, cmd, says := begin("")
 				for line := ""; !strings.Contains(line, words); {

@@ -25,7 +25,7 @@ func (p *pair) tookOver(survivor, way, reason string) {
 	if reason != "setting" {
 		p.measured(survivor, `twok_takeover_fallbacks_total{reason="`+reason+`"}`)
 	}
-	p.statusSays(survivor, 1, "The takeover by "+survivor, "of the kind "+way+" (")
+	p.statusSays(survivor, 1, "The takeover by "+survivor, "used the method "+way+" (")
 }
 
 // With --takeover live neither etcd is stopped in a partition, and the survivor's watches go on. The

@@ -107,7 +107,7 @@ func TestObserveBesideEnforce(t *testing.T) {
 			if err := json.NewDecoder(resp.Body).Decode(&st); err != nil {
 				return err
 			}
-			if st.Mode != "observe" || !strings.Contains(st.Settings, `mode is "enforced": give off, observe or enforce`) {
+			if st.Mode != "observe" || !strings.Contains(st.Settings, `mode is "enforced": expected off, observe or enforce`) {
 				return errors.New("mode " + st.Mode + ", settings " + st.Settings)
 			}
 			return nil

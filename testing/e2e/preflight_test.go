@@ -211,7 +211,7 @@ func TestCheckBeforeAgents(t *testing.T) {
 	// The other member's URLs: all else is fit, and this agent would watch an etcd that is not its
 	// own.
 	p.refuses("a", map[string]string{"data-dir": "uses " + p.Site("b").DataDir}, "--client-url", p.Site("b").ClientURL, "--peer-url", p.Site("b").PeerURL)
-	p.refuses("a", map[string]string{"etcd-answers": "perhaps its client port"}, "--peer-url", p.Site("a").ClientURL)
+	p.refuses("a", map[string]string{"etcd-answers": "may be the client port"}, "--peer-url", p.Site("a").ClientURL)
 	if code, _, stderr := p.run("agent", "--check", "--data-dir", p.Site("a").DataDir, "--arbiter", p.Arbiter, "--claim-after", "900ms", "--election-timeout", "1s"); code != 2 {
 		t.Errorf("exit %d: %s", code, stderr)
 	}

@@ -21,7 +21,7 @@ import (
 
 const (
 	snapshotRepaired = "repaired a snapshot"
-	staleRestarted   = "restarting etcd: etcd runs with other voters"
+	staleRestarted   = "restarting etcd: its Raft voters do not match"
 )
 
 // TestStaleSnapshot: after an upgrade, etcd 3.6 takes a snapshot at the first megabyte of its

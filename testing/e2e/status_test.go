@@ -102,7 +102,7 @@ func TestStatusAtEitherMember(t *testing.T) {
 		})
 		p.Must(p.Start(p.WaitContext()))
 		p.WaitForWhole()
-		const unseen = "Whether b could cannot be seen, because its agent does not answer"
+		const unseen = "The state of b is unknown, because its agent does not respond"
 		p.step("both are seen", func() {
 			for _, site := range lab.Sites {
 				p.statusSays(site, 0, "If the network partitions now", "WARNING", "client-certificate")
@@ -181,7 +181,7 @@ func TestStatusAtEitherMember(t *testing.T) {
 				}
 			}
 			p.role("b", "fenced")
-			p.statusSays("b", 0, "a takes writes alone, because the other member is drained.")
+			p.statusSays("b", 0, "a accepts writes alone, because the other member is drained.")
 		})
 	})
 }
@@ -195,9 +195,9 @@ func TestStatusAfterRestoreWithOldToken(t *testing.T) {
 		bFirst   bool   // with --on-loss stop, so that b is fenced before any election
 		says     string // empty: the pair gets over it by itself
 	}{
-		"fenced":      {says: "takes no writes: it was restored from a snapshot"},
+		"fenced":      {says: "does not accept writes: it was restored from a snapshot"},
 		"serving":     {failover: true},
-		"no election": {bFirst: true, says: "takes no writes: it was restored from a snapshot"},
+		"no election": {bFirst: true, says: "does not accept writes: it was restored from a snapshot"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -250,9 +250,9 @@ func TestStatusAfterRestoreWithOldToken(t *testing.T) {
 			}
 			startBoth()
 			if c.says == "" {
-				p.statusSays("a", 0, "The pair takes writes, and")
+				p.statusSays("a", 0, "The pair accepts writes, and")
 				p.Must(p.Site("b").Kill())
-				p.statusSays("a", 1, "a takes writes alone.")
+				p.statusSays("a", 1, "a accepts writes alone.")
 				startBoth()
 				r.armed()
 				r.has("saved", true)
@@ -295,14 +295,14 @@ func TestStatusAfterRestoreWithOldToken(t *testing.T) {
 			}
 			startBoth()
 			for _, site := range lab.Sites {
-				p.statusSays(site, 0, "The pair takes writes, and")
+				p.statusSays(site, 0, "The pair accepts writes, and")
 			}
 			r.has("saved", true)
 
 			// A failover of a pair that was restored properly is no more than a failover.
 			p.Must(p.Site("b").Kill())
 			p.role("a", "alone")
-			p.statusSays("a", 1, "a takes writes alone.")
+			p.statusSays("a", 1, "a accepts writes alone.")
 			startBoth()
 			r.armed()
 		})

@@ -38,7 +38,7 @@ func (p *pair) stuck(site string) (h lab.Health) {
 	}))
 	code, out, errs := p.run("status", "--arbiter", p.Arbiter, "--agents", healthAddress(p.Site(site)),
 		"--endpoints", p.Site(lab.Other(site)).ClientURL)
-	if code != 1 || !strings.Contains(out, ", stuck") || !strings.Contains(out, "stuck on its way") {
+	if code != 1 || !strings.Contains(out, ", stuck") || !strings.Contains(out, "stuck while rejoining") {
 		p.Errorf("twok status: exit %d\n%s%s", code, out, errs)
 	}
 	if strings.Contains(h.Remedy, "wait") || !p.logContains(site, `"stuck":true`) {
@@ -213,7 +213,7 @@ func TestMistakeInEtcdSettings(t *testing.T) {
 	h := p.health("b", "names the mistake", func(h lab.Health) bool {
 		return strings.Contains(h.Remedy, "snapshot-cuont")
 	})
-	if h.Reason != "etcd-not-started" || strings.Contains(h.Remedy, "have it restarted") {
+	if h.Reason != "etcd-not-started" || strings.Contains(h.Remedy, "configure it to restart") {
 		t.Errorf("%+v", h)
 	}
 	b.StopAgent()

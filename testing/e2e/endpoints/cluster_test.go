@@ -175,7 +175,7 @@ func (s *testCluster) shell(commands string) string {
 // docCommands is the one block of commands on the page that has this text.
 func (s *testCluster) docCommands(text string) string {
 	s.t.Helper()
-	page, err := os.ReadFile("../../../docs/endpoints.md")
+	page, err := os.ReadFile("../../../docs/tasks/enable-endpoints.md")
 	s.Must(err)
 	var found []string
 	for _, m := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(string(page), -1) {

@@ -6,5 +6,5 @@
 //
 // The sites a, b and c are control-plane nodes, and c is the witness. The sites wa, wb and wc are
 // workers in the same three zones. No kubelet runs, so the tests start what the shipped DaemonSet
-// and the static pod manifests say. The commands are those of docs/endpoints.md.
+// and the static pod manifests say. The commands are those of docs/tasks/enable-endpoints.md.
 package endpoints

@@ -297,7 +297,7 @@ func (s *testCluster) turnOff() {
 		s.editManifest(z, s.docCommands("=none/d"))
 	}
 	s.logf("the apiservers reconcile again: %v", s.measure(nothing))
-	refused("a publisher still runs")
+	refused("a publisher is still running")
 	if out := s.shell(s.docCommands("--remove")); strings.Count(out, "deleted endpointslice") != 3 {
 		s.t.Errorf("it printed\n%s", out)
 	}

@@ -268,7 +268,7 @@ func (p *pair) replaceByHand() {
 // certificates from within its sandbox.
 func (p *pair) installLeader() {
 	m := p.b.Machine
-	m.Says("twok service install leader", 1, "answers as the member b", "2 of 2 members vote")
+	m.Says("twok service install leader", 1, "responds as the member b", "2 of 2 members vote")
 	m.Run("twok service install leader --skip-check --wait 0")
 	m.Eventually(`health=$(curl -s http://127.0.0.1:7381/health | tr -d ' \n'); echo "$health"
 		[[ $health = *'"too-few-voters"'*'"problems":[]'* ]]`)

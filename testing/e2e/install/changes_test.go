@@ -28,7 +28,7 @@ func (p *pair) newMachine() {
 	p.systemctl(m, "stop")
 	m.Run("twok service remove agent --yes --purge; find " + m.dataDir + " -mindepth 1 -delete")
 	m.Says(p.pasting(strings.ReplaceAll(p.printed("replace-machine", "--skip-check --wait 0"), "/var/lib/etcd", m.dataDir)),
-		0, "The pair takes writes")
+		0, "The pair accepts writes")
 	p.install(m, "--hold-down 0")
 	p.isProtected()
 }

@@ -61,7 +61,7 @@ const scp = "#!/bin/sh\nexec cp -p \"/run/${1%%:*}${1#*:}\" \"$2\"\n"
 func (w *world) installArbiter(command, atMembers string) {
 	w.same(w.third, files, func() {
 		w.third.Says(strings.TrimSpace(command)+" --print", 0, "User=twok-arbiter", "useradd")
-		w.third.Says("twok service install arbiter --host https://x:1", 2, "without scheme and port")
+		w.third.Says("twok service install arbiter --host https://x:1", 2, "omit the scheme and the port")
 	})
 	out := w.third.Says("umask 077; "+command, 0, "twok-arbiter.service runs")
 	for line := range strings.Lines(atMembers) {
@@ -98,7 +98,7 @@ func (w *world) refusals(atMembers string) {
 	w.same(m, files+"; ls /run", func() {
 		m.Says("twok service install agent", 2, "needs --arbiter")
 		m.Says(join, 2, "no join token was given")
-		m.Says(w.pasting("head -c 100 | "+join), 2, "a part of it is missing")
+		m.Says(w.pasting("head -c 100 | "+join), 2, "damaged or incomplete")
 		m.Says(w.pasting(join+" --arbiter https://arbiter.example:1/x"), 1, "nothing was installed")
 		m.Says(w.pasting(join+" --print"), 0, "TWOK_ARBITER=https://arbiter.example:7379/my-pair")
 		m.Says("runuser -u nobody -- "+install, 1, "needs root")
@@ -113,7 +113,7 @@ func (w *world) refusals(atMembers string) {
 
 func (w *world) installAgents(commands string) {
 	order := w.leaderLast()
-	order[0].Says(w.pasting(commands), 0, "Install the agent at the other member")
+	order[0].Says(w.pasting(commands), 0, "Install the agent on the other member")
 	order[1].Says(`umask 077; mkdir -p /etc/twok # by the files, as before the join token
 		scp arbiter.example:/etc/twok-arbiter/ca.pem /etc/twok/arbiter-ca.crt
 		scp arbiter.example:/etc/twok-arbiter/token /etc/twok/arbiter-token
@@ -147,7 +147,7 @@ func (w *world) repeatArbiter() {
 		w.third.Says("twok service install arbiter --host "+w.net.Host("third"), 0, "cert.pem")
 		w.third.Says("twok service install arbiter --skip-check --listen "+w.net.Host("a")+":7379", 1,
 			"has exited", "cannot assign requested address")
-		w.third.Says("twok service install arbiter --listen ''", 0, "serves at 0.0.0.0:7379")
+		w.third.Says("twok service install arbiter --listen ''", 0, "serving at 0.0.0.0:7379")
 	})
 	for _, host := range []string{"arbiter.example", w.net.Host("third")} {
 		w.a.Run("set -a; . /etc/twok/agent.env; twok arbiter show --arbiter https://" + host + ":7379/my-pair")

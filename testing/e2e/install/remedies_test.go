@@ -14,7 +14,7 @@ import (
 	"twok/testing/lab/network"
 )
 
-// losses are the rows of "What works after losing what" in docs/concepts.md. Each step of a cure
+// losses are the rows of "Failure scenarios" in docs/concepts.md. Each step of a cure
 // needs words that twok has printed, and each command is taken from them or from a page that they
 // name.
 var losses = []struct {
@@ -89,7 +89,7 @@ var losses = []struct {
 	}},
 	{"arbiter for good", both, func(o *operator) {
 		o.reinstallArbiter("new.example")
-		o.join(o.a, "Run the same command at the other member")
+		o.join(o.a, "Run the same command on the other member")
 		o.join(o.b, "runs: armed")
 		o.a.Says(o.pasting("twok service install agent --join"), 0, "nothing had to be changed")
 		o.failOver(o.b, o.a)
@@ -125,7 +125,7 @@ var losses = []struct {
 	{"arbiter and a site for good", both, func(o *operator) {
 		o.reinstallArbiter("arbiter.example")
 		o.destroy(o.a)
-		o.join(o.b, "force a claim as twok status says")
+		o.join(o.b, "force a claim as twok status describes")
 		o.b.Says(lab.Pasting("b", o.told(o.b, "twok arbiter claim [^`]*")), 0, "You vouch", "leads")
 		o.replace(o.a, o.b)
 	}},
@@ -228,7 +228,7 @@ func (o *operator) replace(m, survivor member) {
 	}
 	own := strings.NewReplacer("/var/lib/etcd", fmt.Sprintf("%q", m.dataDir), "--wait 0", flags)
 	steps := own.Replace(o.page(survivor, "replace-machine", "--skip-check --wait 0"))
-	m.Says(o.pasting(steps), 0, "The pair takes writes")
+	m.Says(o.pasting(steps), 0, "The pair accepts writes")
 }
 
 // restoreBoth is for supervise mode. Under their own units two empty etcds found a new cluster.

@@ -93,6 +93,6 @@ func (w *world) renewArbiter() {
 	w.a.Says("twok status", 1, "expired")
 	renew("cert.pem")
 	age("ca.pem", *ca.Leaf, 10*24*time.Hour)
-	renew("The CA is renewed")
+	renew("The CA was renewed")
 	w.armed()
 }

@@ -18,7 +18,7 @@ func TestProxyAlerts(t *testing.T) {
 	server := func(name, address string) string {
 		return `twok_proxy_server_ready{instance="n",server="` + name + `",address="` + address + `"}`
 	}
-	testAlerts(t, "proxy-alerts.yaml", "clients.md", []recorded{
+	testAlerts(t, "proxy-alerts.yaml", "proxy.md", []recorded{
 		{"", "0m", "30m", map[string]string{
 			ready: rests, server("a", "1"): rests, server("a", "2"): down,
 			`twok_proxy_refused_total{reason="no-server"}`: "0+1x60",

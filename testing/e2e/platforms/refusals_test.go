@@ -85,13 +85,13 @@ func TestNamesTheSetting(t *testing.T) {
 		a.write("/var/lib/etcd/server.key", string(key))
 		a.start("first", `etcd --cert-file server.crt --key-file server.key --trusted-ca-file server.crt \
 			--listen-client-urls https://127.0.0.1:2379 --advertise-client-urls https://127.0.0.1:2379`)
-		says(1, "REFUSED settings", "lacks clientAuth", "give --client-cert and --client-key")
+		says(1, "REFUSED settings", "lacks clientAuth", "set --client-cert and --client-key")
 
 		// k3s has etcd inside its own process. A copy of etcd under its name stands for it.
 		a.Run("cp /usr/local/bin/etcd /usr/local/bin/k3s")
 		a.start("second", `k3s --name two --listen-peer-urls http://127.0.0.1:2 \
 			--listen-client-urls http://127.0.0.1:1 --advertise-client-urls http://127.0.0.1:1`)
-		says(2, "more than one etcd", "/default.etcd", "/two.etcd", "give --data-dir")
+		says(2, "more than one etcd", "/default.etcd", "/two.etcd", "set --data-dir")
 		a.kill("first")
 		says(1, "k3s is not supported")
 	})

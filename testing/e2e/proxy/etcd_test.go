@@ -68,7 +68,7 @@ func TestCheckAgainstEtcd(t *testing.T) {
 			url, files := c.Site("b").ClientURL, c.TLS()
 			check(t, c, true, "go to the etcd", "--servers", url,
 				"--cert", files.AgentCert, "--key", files.AgentKey, "--ca", files.CA)
-			check(t, c, false, "give a client certificate with --cert", "--servers", url)
+			check(t, c, false, "pass a client certificate with --cert", "--servers", url)
 			check(t, c, false, "speaks TLS", "--servers", strings.Replace(url, "https", "http", 1))
 		})
 	}

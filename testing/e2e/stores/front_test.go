@@ -136,7 +136,7 @@ func TestProbeOfIfMatch(t *testing.T) {
 		code         int
 		words, proof string
 	}{
-		{[]quirk{ignoresUnquoted}, 0, "nothing speaks against", ""},
+		{[]quirk{ignoresUnquoted}, 0, "no problems found", ""},
 		{[]quirk{likeCeph, ignoresUnquoted}, untrusted, "(ignores-version) (false-conflict)", ""},
 		{[]quirk{likeCeph, refusesUnquoted}, untrusted, "without quotes fails, too", ""},
 		{[]quirk{likeCeph, proofIsForbidden}, untrusted, "pair.probe.if_match", ""},
@@ -145,7 +145,7 @@ func TestProbeOfIfMatch(t *testing.T) {
 		// The store is replaced, and the proof is copied with the bucket. The form in use is unsafe
 		// there, also while the other form cannot be tried.
 		{[]quirk{ignoresUnquoted, refuses(http.StatusLocked, quoted)}, untrusted, "(ignores-version)", `"unquoted"`},
-		{[]quirk{ignoresUnquoted}, 0, "nothing speaks against", `"quoted"`},
+		{[]quirk{ignoresUnquoted}, 0, "no problems found", `"quoted"`},
 	} {
 		f.quirks.Store(&c.quirks)
 		f.twok(t, c.code, c.words, "arbiter", "probe", "--rounds", "2")

@@ -77,7 +77,7 @@ func (c *cluster) protectApplications() {
 	for _, m := range c.controlPlane {
 		c.installTools(m)
 	}
-	c.a.Says("twok kubeadm check", 1, "all of CoreDNS is on a", "wait for their node: StatefulSet probe/stateful")
+	c.a.Says("twok kubeadm check", 1, "all ready CoreDNS replicas are on a", "wait for their node to return: StatefulSet probe/stateful")
 	c.startBMCs(c.members...)
 	for _, m := range c.members {
 		m.Says(c.installCommand(), 0)
@@ -85,7 +85,7 @@ func (c *cluster) protectApplications() {
 	}
 	c.a.Says("twok kubeadm install --fence-command '/usr/local/sbin/fence-node --off'", 2, "takes no arguments")
 	c.protected()
-	c.a.Says("twok kubeadm check", 0, "CoreDNS is on more than one node", "a fence would leave these pods down",
+	c.a.Says("twok kubeadm check", 0, "CoreDNS is on more than one node", "fencing would leave these pods down",
 		"until it has moved: Deployment probe/single")
 }
 

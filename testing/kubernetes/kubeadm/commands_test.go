@@ -52,7 +52,7 @@ func (c *cluster) replaceNode(m *lab.Machine) {
 		m.Says("kubeadm reset --force", 0)
 		c.kubectl("delete node " + m.Name)
 	})
-	m.Says("twok kubeadm check", 1, "no node of a kubeadm cluster")
+	m.Says("twok kubeadm check", 1, "not a node of a kubeadm cluster")
 	c.a.Says("twok kubeadm check", 1, "leads alone")
 	c.join(m, true)
 	m.Eventually(`curl -s 127.0.0.1:7383/metrics | grep 'check_failed{check="kubelet"} 1'`)

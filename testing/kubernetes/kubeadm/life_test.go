@@ -118,8 +118,8 @@ func (c *cluster) expectSnapshot(want string) {
 func (c *cluster) refusals(before string) {
 	c.step("what is refused changes nothing")
 	install := c.installCommand()
-	c.third.Says("twok kubeadm install", 1, "no node of a kubeadm cluster")
-	c.a.Says("twok kubeadm check", 1, "NOT protected", "not the proxy", "two voters and no agent")
+	c.third.Says("twok kubeadm install", 1, "not a node of a kubeadm cluster")
+	c.a.Says("twok kubeadm check", 1, "NOT protected", "instead of the proxy", "two voters and no agent")
 	c.a.Says("twok kubeadm install", 2, "needs --arbiter")
 	c.a.Says("twok kubeadm install --arbiter https://arbiter.example:1/x", 1, "nothing was installed")
 	c.a.Says("twok kubeadm install --arbiter https://arbiter.example:7379/x", 1, "no /etc/twok/arbiter-token")
@@ -130,7 +130,7 @@ func (c *cluster) refusals(before string) {
 	c.step("a step that does not come up is taken back")
 	c.a.Put("/run/systemd/system/twok-agent.service.d/fail.conf",
 		[]byte("[Service]\nExecStart=\nExecStart=/bin/false\n"), 0o644)
-	c.a.Says(install, 1, "taking back: let /etc/kubernetes/kubelet.conf", "twok-agent.service has exited")
+	c.a.Says(install, 1, "rolling back: point /etc/kubernetes/kubelet.conf", "twok-agent.service has exited")
 	c.a.Run("rm -r /run/systemd/system/twok-agent.service.d; systemctl reset-failed")
 	c.expectSnapshot(before)
 
@@ -256,7 +256,7 @@ func (c *cluster) partition() {
 	c.survive("a partition between the sites", survivor, nodes, func() { c.cut("a w", "b") })
 	survivor.Says("twok kubeadm check", 1, "leads alone")
 	survivor.Says("twok kubeadm remove", 1, "needs its agents")
-	c.otherOfPair(survivor).Says("twok kubeadm check", 1, "nothing, until the check etcd passes")
+	c.otherOfPair(survivor).Says("twok kubeadm check", 1, "nothing until the etcd check passes")
 	c.w.Eventually("twok kubeadm check | grep 'apiservers are not ready'")
 	c.heal()
 	c.recovers("after the partition")

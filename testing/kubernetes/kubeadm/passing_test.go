@@ -53,7 +53,7 @@ func TestPassingFaults(t *testing.T) {
 	c.protectApplications()
 	c.startEverydayWorkloads()
 	c.a.Says("twok kubeadm check", 0, "local on b (its volume is local)", "hostpath on b (it has data in a hostPath)",
-		"image on b (its image is from no registry", "a fence would leave these pods down", "apps/bare", "apps/local-0")
+		"image on b (its image is not from a registry", "fencing would leave these pods down", "apps/bare", "apps/local-0")
 	c.a.Says(strings.ReplaceAll(lab.ManualCommands(c, "tasks/reboot.md", "--may-stop"), "NODE", "b"), 1,
 		"may NOT go down", "StatefulSet apps/local")
 	c.a.Says("twok kubeadm check --may-stop a", 0, "may go down now")

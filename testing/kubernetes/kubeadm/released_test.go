@@ -22,7 +22,7 @@ func TestBesideLastRelease(t *testing.T) {
 	c.startApplications(c.a)
 	c.installRelease(lastTwok)
 	c.b.Run("dpkg -i twok_*.deb; systemctl restart twok-kubeadm")
-	c.b.Says("twok kubeadm check --wait 1m", 0, "the watcher of 0.3.0")
+	c.b.Says("twok kubeadm check --wait 1m", 0, "the 0.3.0 watcher")
 	for _, m := range c.controlPlane {
 		c.step(m.Name + " loses its power")
 		survivor := c.otherOfPair(m)
@@ -56,7 +56,7 @@ func TestFromOlderRelease(t *testing.T) {
 	}
 	c.third.Says("twok service install arbiter", 0)
 	c.b.Run("systemctl restart twok-kubeadm")
-	c.b.Says("twok kubeadm check", 1, "all of CoreDNS is on a", "twok kubeadm install")
+	c.b.Says("twok kubeadm check", 1, "all ready CoreDNS replicas are on a", "twok kubeadm install")
 	began := time.Now()
 	c.cut("a", allSites)
 	time.Sleep(outageWindow)

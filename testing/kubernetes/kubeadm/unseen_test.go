@@ -20,7 +20,7 @@ const (
 )
 
 var quietFaults = []quietFault{
-	{name: "b stalls", says: "stalled, although their ports answer: b",
+	{name: "b stalls", says: "stalled, although their ports respond: b",
 		begin: func(c *cluster) { c.b.Run(freeze) },
 		end:   func(c *cluster) { c.b.Run(thaw) }},
 	{name: "both nodes lose power, and a returns", says: "lost: b",
