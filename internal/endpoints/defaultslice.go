@@ -52,7 +52,7 @@ func (r *round) mayDetachAndReport(defaultSlice slice) bool {
 		return slices.ContainsFunc(r.published, func(s slice) bool { return s.address() == address })
 	})
 	const flag = "set --endpoint-reconciler-type=none on each apiserver, " +
-		"as described in docs/endpoints.md"
+		"as described in docs/tasks/enable-endpoints.md"
 	switch {
 	case len(missing) > 0:
 		r.addProblem(Unpublished, "start a publisher there, with that --address; if the server is "+

@@ -433,7 +433,7 @@ func (r *remover) sayWhatStays() {
 			facts.ReconcilerFlag, r.Node.APIServer.Path)
 	}
 	if r.Publisher.InPod {
-		r.say("The DaemonSet twok-endpoints stays: docs/endpoints.md explains how to remove it.")
+		r.say("The DaemonSet twok-endpoints stays. To remove it, see docs/tasks/enable-endpoints.md.")
 	}
 	if r.State.Owns(install.Agent()) && r.Node.Etcd != nil {
 		r.say("The following remain and are harmless: twok's keys in etcd and in the arbiter, "+

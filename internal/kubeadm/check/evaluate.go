@@ -281,7 +281,7 @@ func evaluateEndpoints(f *facts.Facts) check.Result {
 		}
 		return warned("pods use the apiservers of all zones, "+
 			"and keep using a failed one for several seconds",
-			remedy)
+			remedy+"; with Cilium or Calico, first read docs/applications.md#cilium-and-calico")
 	case f.State.Endpoints == facts.EndpointsFailed:
 		return failed("the apiserver did not come up with "+facts.ReconcilerFlag+
 			", so the change was rolled back",

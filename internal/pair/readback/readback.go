@@ -15,9 +15,9 @@ import (
 var ErrNotShown = errors.New("the write got a success response, but no read shows it")
 
 // Remedy is what to do about ErrNotShown.
-const Remedy = "let requests reach the store itself: a firewall, proxy or cache before it drops " +
-	"writes or serves old reads, and `twok arbiter probe` says which; " +
-	"behind a cache the write may be in force"
+const Remedy = "let requests reach the store itself: a firewall, proxy or cache in front of it " +
+	"drops writes or serves stale reads, and `twok arbiter probe` shows which; " +
+	"behind a cache, the write may have taken effect"
 
 // pauses lie between the reads. A read may fail, or be torn while an agent overwrites the value,
 // and a write without a reply may still be on its way.

@@ -53,7 +53,7 @@ func TestReasonsTable(t *testing.T) {
 // The table of checks is the one the program has.
 func TestChecksTable(t *testing.T) {
 	var table strings.Builder
-	table.WriteString("\n| Check | | What it looks at | What to do |\n|---|---|---|---|\n")
+	table.WriteString("\n| Check | | What it checks | What to do |\n|---|---|---|---|\n")
 	for _, c := range preflight.Checks() {
 		bars := ""
 		if c.Bars {
