@@ -63,7 +63,7 @@ func TestPromotionThatIsNotStored(t *testing.T) {
 	for _, site := range lab.Sites {
 		p.Must(p.Site(site).StartAgent())
 		p.shows(site, http.StatusServiceUnavailable, func(st checkStatus) bool {
-			return !st.Armed && slices.ContainsFunc(st.Warnings, func(w string) bool { return strings.HasPrefix(w, "stored-members: etcd shows") })
+			return !st.Armed && slices.ContainsFunc(st.Warnings, func(w string) bool { return strings.HasPrefix(w, "stored-members: etcd reports") })
 		})
 	}
 	for i, site := range lab.Sites {
