@@ -112,6 +112,7 @@ func (in *installation) movePair(ctx context.Context) (err error) {
 	}
 	if !facts.hasRecord {
 		in.next = append(in.next, "Run the same command on the other member.")
+		in.next = append(in.next, facts.reminders()...)
 	}
 	return in.rebind(ctx, trial, facts.leavesWorkingArbiter())
 }
@@ -124,6 +125,19 @@ type moveFacts struct {
 	alone      bool // this member takes writes alone
 	overridden bool // one that does so is not the only one, or not the old record's survivor
 	oldWorks   bool // the installed arbiter shows a record
+	paused     bool // by that record
+	drained    bool
+}
+
+// reminders names what the old record holds, and the new one will not.
+func (f moveFacts) reminders() (all []string) {
+	if f.paused {
+		all = append(all, "The pause does not carry over. If you still need it, run twok pause again.")
+	}
+	if f.drained {
+		all = append(all, "The member drain does not carry over: that member rejoins when it is moved.")
+	}
+	return all
 }
 
 func (f moveFacts) leavesWorkingArbiter() bool { return f.oldWorks && !f.hasRecord }
@@ -164,6 +178,10 @@ func (in *installation) moveFacts(ctx context.Context, rec arbiter.Record) moveF
 		fmt.Fprintln(in.options.Log, "warning: twok status returned no result:", cmp.Or(exitErr, err))
 	}
 	f.overridden = pair.State == status.Overridden
+	f.drained = pair.State == status.Drained
+	if old, err := arbiter.Decode(pair.Arbiter.Stored); err == nil {
+		f.paused = old.Pause
+	}
 	f.oldWorks = pair.Arbiter.State == "ok"
 	return f
 }

@@ -54,3 +54,11 @@ func TestAMoveKeepsEtcdsCommand(t *testing.T) {
 		t.Errorf("%q of\n%s", got, installed)
 	}
 }
+
+func TestAMoveNamesWhatItEnds(t *testing.T) {
+	for facts, want := range map[moveFacts]string{{}: "", {paused: true}: "twok pause", {drained: true}: "rejoins"} {
+		if got := strings.Join(facts.reminders(), " "); !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("%+v: %q, want %q", facts, got, want)
+		}
+	}
+}
