@@ -117,8 +117,9 @@ func proxyServers(ctx context.Context) (servers []steer.Server, err error) {
 	for _, s := range st.Servers {
 		address, err := netip.ParseAddrPort(s.Address)
 		if err == nil && !address.Addr().IsLoopback() && s.State != proxy.Foreign {
-			servers = append(servers,
-				steer.Server{Address: address, InUse: s.Ready && s.Address == st.Current})
+			servers = append(servers, steer.Server{Address: address,
+				InUse:   s.Ready && s.Address == st.Current,
+				Failing: s.State == proxy.Stuck || s.State == proxy.Failing})
 		}
 	}
 	return servers, err

@@ -11,7 +11,8 @@
 //
 // Invariants:
 //
-//  1. While every apiserver answers, or none does, nothing is changed.
+//  1. Nothing is changed until an apiserver stops answering, or while none answers. If a partition
+//     heals and the other site's apiserver is ready first, a failing one counts as dead.
 //  2. Connections go only to an apiserver of the Service, so a NetworkPolicy sees no new address.
 //  3. Only connections that were made to the Service's address, and lead to a dead apiserver, end.
 //  4. The rules stop matching some seconds after the watcher has died.

@@ -15,9 +15,10 @@ import (
 
 const (
 	probeInterval = time.Second
-	// The time between two rounds: while an apiserver is dead, and while none is.
-	busyInterval = 2 * time.Second
-	restInterval = 5 * time.Second
+	// The time between two rounds: when a link has healed, while an apiserver is dead, and otherwise.
+	healingInterval = 200 * time.Millisecond
+	busyInterval    = 2 * time.Second
+	restInterval    = 5 * time.Second
 )
 
 // Config says what is steered.
@@ -36,6 +37,7 @@ type steerer struct {
 	prober   suspicion.Prober
 	servers  []Server
 	rules    rules
+	last     plan
 	ended    []netip.Addr   // the dead servers whose connections have been ended
 	observed netip.AddrPort // where an observer would steer to, which is logged once
 }
@@ -81,6 +83,8 @@ func (s *steerer) round(ctx context.Context) (wait time.Duration, err error) {
 	servers, err := s.Servers(ctx)
 	if err == nil { // else the last ones hold, as while the proxy restarts
 		s.servers = servers
+	} else {
+		s.last = plan{} // an outdated state strands no server
 	}
 	var targets []netip.AddrPort
 	for _, server := range s.servers {
@@ -92,7 +96,8 @@ func (s *steerer) round(ctx context.Context) (wait time.Duration, err error) {
 	if !service.IsValid() {
 		return busyInterval, err
 	}
-	p := decide(known, s.servers, s.prober.Results())
+	p := decide(known, s.servers, s.prober.Results(), s.last)
+	s.last = p
 	if p.to.Addr().Is4() != service.Addr().Is4() {
 		p.to = netip.AddrPort{}
 	}
@@ -105,6 +110,9 @@ func (s *steerer) round(ctx context.Context) (wait time.Duration, err error) {
 		return restInterval, err
 	}
 	err = errors.Join(err, s.steer(service, p.to), s.endConnections(service, p.dead))
+	if err == nil && p.isHealing() {
+		return healingInterval, nil
+	}
 	if err != nil || p.to.IsValid() {
 		return busyInterval, err
 	}
@@ -117,7 +125,7 @@ func (s *steerer) steer(service, to netip.AddrPort) error {
 		return err
 	}
 	if to.IsValid() {
-		s.Done("steer", "an apiserver does not respond, so this node's pods now use "+to.String())
+		s.Done("steer", "an apiserver is unavailable, so this node's pods now use "+to.String())
 	} else {
 		s.Done("end-steering", "kube-proxy chooses the apiserver for this node's pods again")
 	}
