@@ -179,7 +179,9 @@ func (m *Member) describe(maxApplied uint64) {
 		m.Armed = &st.Armed
 		// An agent that cannot ask its etcd knows of no leader, although there may be one.
 		blind := st.Why() == failover.EtcdAuth || st.Why() == failover.EtcdUnseen
-		if !blind || m.etcd == nil {
+		// After a takeover, etcd leads for up to one poll before its agent has seen that.
+		outdated := st.Role == failover.Leaderless.String() && m.alone()
+		if !blind && !outdated || m.etcd == nil {
 			m.Role = st.Role
 		}
 		m.Checks = append(m.Checks, st.Checks...)

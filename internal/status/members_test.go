@@ -1,0 +1,21 @@
+package status
+
+import (
+	"testing"
+
+	"twok/arbiter"
+	etcdapi "twok/internal/etcd/api"
+	"twok/internal/pair/agentreport"
+)
+
+// A leader of two voters may be unable to commit, and then its agent knows better.
+func TestRoleBeforeTheAgentHasSeenItsTakeover(t *testing.T) {
+	for want, voters := range map[string][]etcdapi.Member{"leader": {{ID: 1}}, "leaderless": {{ID: 1}, {ID: 2}}} {
+		m := Member{ID: arbiter.KnownID(1), report: &agentreport.Report{Role: "leaderless"},
+			etcd: &etcdapi.Answer{Member: 1, Leader: 1, Members: voters}}
+		m.describe(0)
+		if m.Role != want {
+			t.Errorf("with %d voters the role is %s, want %s", len(voters), m.Role, want)
+		}
+	}
+}
