@@ -198,7 +198,7 @@ func TestProbesLoseTheirCertificate(t *testing.T) {
 	cfg.CA = files.CA
 	writeIdentity(t, cfg.Cert, ca.Issue("probe", lab.ValidFor(4*time.Second)))
 	p := start(t, cfg)
-	p.awaitLog("the certificate of --cert has expired")
+	p.awaitLog("the certificate in --cert expired")
 	for i, m := range c.members {
 		m.Kill()
 		c.start(i)

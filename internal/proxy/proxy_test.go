@@ -175,7 +175,7 @@ func TestNamesAreResolvedAgain(t *testing.T) {
 			return nil, &net.DNSError{Err: "no such host"}
 		}
 	})
-	p.awaitLog("the name a.test is not resolved: no such host")
+	p.awaitLog("the name a.test cannot be resolved: no such host")
 	resolved.Store("127.0.0.1")
 	p.awaitState(f, Ready)
 	resolved.Store("")
@@ -221,7 +221,7 @@ func TestCertificatesAppearLateAndChange(t *testing.T) {
 	cfg.Cert = filepath.Join(dir, "kubelet.pem")
 	cfg.CA = filepath.Join(dir, "ca.crt")
 	p := start(t, cfg)
-	p.awaitLog("the file of --ca cannot be read yet")
+	p.awaitLog("the --ca file cannot be read yet")
 	through := &http.Client{Transport: &http.Transport{TLSClientConfig: ca.Client(), DisableKeepAlives: true}}
 	resp, err := through.Get("https://" + p.listen.String() + "/version")
 	if err != nil {
@@ -232,7 +232,7 @@ func TestCertificatesAppearLateAndChange(t *testing.T) {
 	writeIdentity(t, cfg.CA, lab.NewCA("another CA"))
 	p.awaitLog("unknown authority")
 	writeIdentity(t, cfg.CA, ca)
-	p.awaitLog("401 Unauthorized: the server wants a client certificate")
+	p.awaitLog("401 Unauthorized: the server requires a client certificate")
 	writeIdentity(t, cfg.Cert, ca.Issue("first"))
 	p.awaitState(f, Ready)
 	only("second")
@@ -243,7 +243,7 @@ func TestCertificatesAppearLateAndChange(t *testing.T) {
 	if err := os.WriteFile(cfg.Cert, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	p.awaitLog("the last one is used")
+	p.awaitLog("the previous one is used")
 	f.awaitProbes(t, 1)
 	if !p.Status().Ready {
 		t.Error("a broken file has replaced the good certificate")
@@ -273,7 +273,7 @@ func TestDiscovery(t *testing.T) {
 	writeIdentity(t, cfg.CA, ca)
 	given.set(endpointsPath, answers(403, ""))
 	p := start(t, cfg, func(p *Proxy) { p.refresh = ms })
-	p.awaitLog("status 403: --cert must name a user who may get it")
+	p.awaitLog("status 403: --cert must identify a user")
 
 	lists(found.addr(), p.listen.String())
 	if !p.awaitState(found, Ready).Discovered || p.awaitState(given, Ready).Discovered || len(p.Status().Servers) != 2 {

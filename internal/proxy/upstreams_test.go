@@ -135,7 +135,7 @@ func TestStateFileThatIsNoGood(t *testing.T) {
 	}
 	given.set(endpointsPath, listing(found))
 	p := start(t, cfg, func(p *Proxy) { p.refresh = 10 * ms })
-	p.awaitLog("will not outlast a restart")
+	p.awaitLog("will not survive a restart")
 	p.awaitState(found, Ready)
 	if err := os.Remove(cfg.StateDir); err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ func TestLargestSettings(t *testing.T) {
 	for name, c := range map[string]struct{ first, repeated, says string }{
 		"an open quote":       {"A=1\nB=\"x\n", "C=1\n", "line 2 is missing its closing quote"},
 		"an open apostrophe":  {"A='x\n", "C=1\n", "line 1 is missing its closing quote"},
-		"continued lines":     {"A=", "x\\\n", "line 1 lacks"},
+		"continued lines":     {"A=", "x\\\n", "line 1 is missing"},
 		"quotes side by side": {"A=", "''", ""},
 		"spaces":              {"A=x", " ", ""},
 	} {

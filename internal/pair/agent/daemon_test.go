@@ -39,7 +39,7 @@ func TestSameDirectory(t *testing.T) {
 		{[]string{etcd, "--data-dir", link}, ""},
 		{[]string{"/bin/sh", "-c", "exec etcd --data-dir x"}, ""},
 		{[]string{"/no/such/etcd", "--data-dir", "/elsewhere"}, ""},
-		{[]string{etcd, "--data-dir", "/elsewhere"}, "has --data-dir /elsewhere, the agent " + dir},
+		{[]string{etcd, "--data-dir", "/elsewhere"}, "has --data-dir /elsewhere, but the agent has " + dir},
 		{[]string{etcd, "--config-file", config}, "has --data-dir /elsewhere"},
 		{[]string{"/bin/sh", "-c", `"$@"`, "sh", etcd, "--data-dir", "/elsewhere"}, "has --data-dir /elsewhere"},
 		{[]string{etcd}, "has --data-dir default.etcd"},

@@ -339,7 +339,7 @@ func TestNamesOfNothing(t *testing.T) {
 		if err := c.v.UnmarshalText([]byte(c.name)); err != nil {
 			t.Error(err)
 		}
-		if err := c.v.UnmarshalText([]byte("nonsense")); err == nil || err.Error() != "no "+c.kind+` "nonsense"` {
+		if err := c.v.UnmarshalText([]byte("nonsense")); err == nil || err.Error() != "unknown "+c.kind+` "nonsense"` {
 			t.Errorf("%s: %v", c.kind, err)
 		}
 	}

@@ -210,7 +210,7 @@ var wrong = []struct {
 	{"another directory", func(f *Facts) { f.Process.Mode, f.Process.Flags.DataDir = etcdprocess.ModeSupervise, "/other" }, "etcd-flags", check.Refused, "/other", "same --data-dir", ""},
 	{"the next command's directory", func(f *Facts) {
 		f.Process.Mode, f.Process.Command = etcdprocess.ModeSupervise, &etcdprocess.Flags{PreVote: true, DataDir: "/other"}
-	}, "etcd-flags", check.Refused, "after -- has --data-dir /other, the agent /data", "same --data-dir", ""},
+	}, "etcd-flags", check.Refused, "after -- has --data-dir /other, but the agent has /data", "same --data-dir", ""},
 	{"the next command is unsafe", func(f *Facts) {
 		f.Process.Mode, f.Process.Command = etcdprocess.ModeSupervise, &etcdprocess.Flags{DataDir: "/data", ConfigFile: "/etc/etcd.yml"}
 	}, "etcd-flags", check.Refused, "etcd-unsafe: the command after -- has --pre-vote=false in /etc/etcd.yml", "", ""},
@@ -297,10 +297,10 @@ var wrong = []struct {
 	{"no token yet", func(f *Facts) { f.Arbiter.Armed, f.Arbiter.Reason = false, failover.TokenMissing }, "token", check.Warning, "token-missing", "leader's agent", ""},
 	{"no token, agents run", func(f *Facts) { f.Running, f.Arbiter.Armed, f.Arbiter.Reason = true, false, failover.TokenMissing }, "token", check.Refused, "token-missing", "", ""},
 	{"leaderless, no reason", func(f *Facts) { f.Arbiter.Armed = false }, "token", check.Refused, "no leader", "", ""},
-	{"claim-after too short", func(f *Facts) { f.Process.Flags.Election = 21 * time.Second }, "timing", check.Refused, "election timeout 21s", "claim-after", ""},
-	{"wrong election timeout", func(f *Facts) { f.Process.Flags.Election = 2 * time.Second }, "timing", check.Warning, "assumes an election timeout of 1s, etcd has 2s", "--election-timeout", ""},
+	{"claim-after too short", func(f *Facts) { f.Process.Flags.Election = 21 * time.Second }, "timing", check.Refused, "election timeout is 21s", "claim-after", ""},
+	{"wrong election timeout", func(f *Facts) { f.Process.Flags.Election = 2 * time.Second }, "timing", check.Warning, "assumes an election timeout of 1s, but etcd has 2s", "--election-timeout", ""},
 	{"slow arbiter", func(f *Facts) { f.Arbiter.Report.Swap.P50 = 6 * time.Second }, "timing", check.Warning, "call to the arbiter 6s", "to 27s on both members, or use a nearer store", ""},
-	{"arbiter with a rate limit", func(f *Facts) { f.Arbiter.Report.Throttled = 3 }, "timing", check.Warning, "put off 3 calls", "higher limit", ""},
+	{"arbiter with a rate limit", func(f *Facts) { f.Arbiter.Report.Throttled = 3 }, "timing", check.Warning, "throttled 3 of", "higher limit", ""},
 	{"distant member", func(f *Facts) { far(f); f.Settings.ClaimAfter = time.Second }, "timing", check.Warning, "round trip to the other member 200ms", "--claim-after to 4s", ""},
 	{"no clock to compare with", func(f *Facts) { f.Arbiter.Written = time.Time{} }, "clock", check.OK, "nothing to compare", "", ""},
 	{"clock behind", func(f *Facts) { f.Arbiter.Written = now.Add(clockSlack + time.Second) }, "clock", check.Warning, "05:06:13", "NTP", ""},
