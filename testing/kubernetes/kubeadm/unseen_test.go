@@ -74,6 +74,8 @@ func (c *cluster) playQuiet(f quietFault, mode string) {
 		} else if s["single"].works {
 			c.Errorf("%s: the Deployment works in the control, so nothing is shown", what)
 		}
+		// The fault lasts equally long in both modes, although only one of them runs the check.
+		time.Sleep(time.Until(began.Add(quietFaultLasts + 7*time.Second)))
 	}()
 	served := c.awaitEverydayData(data, time.Now())
 	c.Logf("FIGURE %s: after the return of b these serve: %v", what, served)

@@ -118,7 +118,8 @@ func (c *cluster) podsIn(selection string) string {
 func (c *cluster) placeSinglePods(host *lab.Machine) {
 	on := " on " + host.Name + ";"
 	if !strings.Contains(c.podsOf("single"), on) || !strings.Contains(c.podsOf("stateful"), on) {
-		c.onlyOn(host, func() { c.kubectl("delete pods -n probe -l 'app in (single, stateful)'") })
+		// The timeout ends a wait in which kubectl takes the new stateful-0 for the old one.
+		c.onlyOn(host, func() { c.kubectl("delete pods --timeout 45s -n probe -l 'app in (single, stateful)'") })
 	}
 }
 
