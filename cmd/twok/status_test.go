@@ -62,7 +62,7 @@ func TestStatus(t *testing.T) {
 	all[1] = a.ClientURL + "," + b.ClientURL
 	s = until("one member leads alone", func(s status.Pair, code int) bool { return strings.Contains(s.Outlook, " leads alone.") }, all...)
 	for _, m := range s.Members {
-		if alone := strings.HasPrefix(s.Outlook, m.Name+" "); alone != (m.Role == failover.Alone.String() || m.Role == "leader") {
+		if alone := strings.HasPrefix(s.Outlook, m.Name+" "); alone != (m.Role == failover.Alone.String()) {
 			t.Errorf("alone: %+v", s)
 		}
 	}

@@ -179,9 +179,12 @@ func (m *Member) describe(maxApplied uint64) {
 		m.Armed = &st.Armed
 		// An agent that cannot ask its etcd knows of no leader, although there may be one.
 		blind := st.Why() == failover.EtcdAuth || st.Why() == failover.EtcdUnseen
-		// After a takeover, etcd leads for up to one poll before its agent has seen that.
-		outdated := st.Role == failover.Leaderless.String() && m.alone()
-		if !blind && !outdated || m.etcd == nil {
+		switch {
+		case blind && m.etcd != nil:
+		case st.Role == failover.Leaderless.String() && m.alone():
+			// After a takeover, etcd leads for up to one poll before its agent has seen that.
+			m.Role = failover.Alone.String()
+		default:
 			m.Role = st.Role
 		}
 		m.Checks = append(m.Checks, st.Checks...)

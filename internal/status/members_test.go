@@ -10,7 +10,7 @@ import (
 
 // A leader of two voters may be unable to commit, and then its agent knows better.
 func TestRoleBeforeTheAgentHasSeenItsTakeover(t *testing.T) {
-	for want, voters := range map[string][]etcdapi.Member{"leader": {{ID: 1}}, "leaderless": {{ID: 1}, {ID: 2}}} {
+	for want, voters := range map[string][]etcdapi.Member{"alone": {{ID: 1}}, "leaderless": {{ID: 1}, {ID: 2}}} {
 		m := Member{ID: arbiter.KnownID(1), report: &agentreport.Report{Role: "leaderless"},
 			etcd: &etcdapi.Answer{Member: 1, Leader: 1, Members: voters}}
 		m.describe(0)

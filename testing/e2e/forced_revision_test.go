@@ -134,7 +134,7 @@ func TestForcedKeepsV2Data(t *testing.T) {
 	if status := v2("GET", loser, "quorum=true"); status != http.StatusOK {
 		t.Errorf("the read: status %d", status)
 	}
-	if !p.logContains(loser, "the revision goes back") {
+	if !p.logContains(loser, "the revision goes backward") {
 		t.Error("the agent does not warn")
 	}
 }
