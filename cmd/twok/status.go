@@ -39,8 +39,8 @@ For three or more voters, it shows the leader and any members that have no leade
 counts as protected while all voters follow the same leader.
 
 Exit code 0 does not always mean that you can stop a member: while one is drained, the other
-cannot fail over. In --json, "state" distinguishes "drained" from "together". With --watch, the
-exit code does not reflect the state.
+cannot fail over. In --json, "protected" is false in that case. With --watch, the exit code does
+not reflect the state.
 
 Exit codes:
 0  the pair is protected, or one member is drained ("twok drain") and the other accepts writes

@@ -10,8 +10,8 @@
 //  1. It only reads. It needs no leader, no agent and no arbiter: what did not answer is in the
 //     result, with its error. It asks members and agents through no proxy.
 //  2. A pair is called protected only if it takes writes, no etcd reports an alarm or an error, and
-//     both agents say so themselves; or if one member is seen to lead alone because somebody
-//     drained the other one.
+//     both agents say so themselves. A pair with a drained member is not protected, although the
+//     command exits with 0.
 //  3. Silence proves nothing. "Nothing takes writes" needs an answer of a member that every write
 //     needs. What cannot be seen is said to be so, with the remedy.
 //  4. A forced claim is mentioned only if the survivor shows no sign of life.

@@ -219,7 +219,6 @@ func (ev *evaluation) evaluateAlone(alone []Member) {
 	case drained:
 		ev.setState(Drained, "%s accepts writes alone, because the other member is drained.", m)
 		ev.setOutlook("If %s is lost, writes stop. twok undrain lets the other member rejoin.", m)
-		ev.Protection = Yes
 	default:
 		ev.setState(Alone, "%s accepts writes alone.", m)
 		rejoin := "The other member rejoins when the two reach each other."

@@ -253,6 +253,22 @@ func TestStatusOutlook(t *testing.T) {
 	}
 }
 
+// A script that reads "protected" before it stops a machine must not stop the only member.
+func TestDrainedPairIsNotProtected(t *testing.T) {
+	_, _, _, drained := stubpair.Records(0)
+	pair := stubpair.Pair{Rec: drained,
+		A: stubpair.Site{Etcd: "alone", Role: f.Alone, Why: "drained"},
+		B: stubpair.Site{Role: f.Fenced, Why: "drained"}}
+	out, _, code := show(t, pair.Serve(t, "outside"), true)
+	var got Pair
+	if err := json.Unmarshal([]byte(out), &got); err != nil {
+		t.Fatal(err)
+	}
+	if got.State != Drained || got.Protected || got.Protection != No || code != 0 {
+		t.Errorf("exit code %d:\n%s", code, out)
+	}
+}
+
 // No agent can claim in a store that answers without a usable record.
 func TestStatusPromisesNothingWithoutRecord(t *testing.T) {
 	whole, _, _, _ := stubpair.Records(0)

@@ -25,7 +25,7 @@ const (
 )
 
 // Err is the command's error for an evaluated pair, with its hint and exit code. It is nil if the
-// pair is protected.
+// pair is protected, or if a member is drained and the other accepts writes.
 func (p Pair) Err() error {
 	switch {
 	case !p.Reached():
@@ -35,6 +35,8 @@ func (p Pair) Err() error {
 	case slices.ContainsFunc(p.Members, Member.lostWrites):
 		return ui.Hint(errors.New("acknowledged writes may be lost"),
 			"list them with twok lost-writes, and find out whether the store loses acknowledged writes")
+	case p.State == Drained: // an administrator has asked for this state
+		return nil
 	case p.Cluster != nil && p.Protected:
 		return nil
 	case p.Cluster != nil:
