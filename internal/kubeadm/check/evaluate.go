@@ -21,7 +21,7 @@ var clusterChecks = []struct {
 	{"dns", evaluateDNS}, {"workloads", evaluateWorkloads}, {"fencing", evaluateFencing},
 	{"lost-nodes", evaluateLostNodes}, {"sites", evaluateSites}, {"kube-vip", evaluateKubeVIP},
 	{"webhooks", evaluateWebhooks}, {"databases", evaluateDatabases},
-	{"preferred-site", evaluatePreferredSite},
+	{"preferred-site", evaluatePreferredSite}, {"network-plugin", evaluateNetworkPlugin},
 }
 
 // isOfCluster says whether a check fails on every control-plane node alike, so that no node reports

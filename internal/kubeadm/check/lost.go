@@ -41,6 +41,10 @@ func evaluateFencing(f *facts.Facts) check.Result {
 		return failed(f.LossErr.Error(),
 			"fix that, or run "+facts.InstallCommand+" with a different value")
 	}
+	if len(f.Tamperable) > 0 {
+		return warned("a user other than root can run code as root, by changing: "+
+			facts.ListNames(f.Tamperable), "make root the owner, and run chmod go-w")
+	}
 	if f.Survey == nil {
 		return withoutSurvey(f)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -123,4 +124,29 @@ func evaluateKubeVIP(f *facts.Facts) check.Result {
 			"set vip_leaseduration=15, vip_renewdeadline=10 and vip_retryperiod=2 in its manifest")
 	}
 	return passed("its renew deadline outlasts an outage of etcd")
+}
+
+// evaluateNetworkPlugin warns if netfilter may not see the address of the Service kubernetes. The
+// watcher finds pods' connections to an apiserver by that address.
+func evaluateNetworkPlugin(f *facts.Facts) check.Result {
+	if f.Survey == nil {
+		return withoutSurvey(f)
+	}
+	runs := func(container string) bool {
+		return slices.ContainsFunc(f.Survey.Pods, func(p *corev1.Pod) bool {
+			return slices.ContainsFunc(p.Spec.Containers,
+				func(c corev1.Container) bool { return c.Name == container })
+		})
+	}
+	const (
+		risk   = "close pods' connections to a dead apiserver, so operators can lose their leader Lease"
+		remedy = "read " + LossPage + "#cilium-and-calico"
+	)
+	switch {
+	case runs("cilium-agent"):
+		return warned("with Cilium, the watcher cannot "+risk, remedy)
+	case !runs(facts.KubeProxyName):
+		return warned("without kube-proxy, the watcher may be unable to "+risk, remedy)
+	}
+	return passed("kube-proxy handles Services")
 }

@@ -38,6 +38,15 @@ func TestWhatWouldNotSurvive(t *testing.T) {
 			f.Survey.Pods = []*corev1.Pod{{Spec: corev1.PodSpec{Containers: []corev1.Container{c}}}}
 		}
 	}
+	containers := func(names ...string) func(*facts.Facts) {
+		return func(f *facts.Facts) {
+			f.Survey.Pods = nil
+			for _, name := range names {
+				spec := corev1.PodSpec{Containers: []corev1.Container{{Name: name}}}
+				f.Survey.Pods = append(f.Survey.Pods, &corev1.Pod{Spec: spec})
+			}
+		}
+	}
 	lost := func(fence string, also func(*facts.Facts)) func(*facts.Facts) {
 		return func(f *facts.Facts) {
 			f.Cluster.Objects[1].Annotations["twok/lost"] = `{"fence": "` + fence + `", "by": "a"}`
@@ -116,6 +125,11 @@ func TestWhatWouldNotSurvive(t *testing.T) {
 		{"kube-vip", check.Warning, "5 s", kubeVIP("v1.2.0", "5")},
 		{"kube-vip", check.OK, "outlasts", kubeVIP("v0.8.9", "10")},
 		{"kube-vip", check.OK, "outlasts", kubeVIP("v1.2.0", "")},
+		{"network-plugin", check.OK, "kube-proxy handles", containers("calico-node", "kube-proxy")},
+		{"network-plugin", check.Warning, "with Cilium", containers("kube-proxy", "cilium-agent")},
+		{"network-plugin", check.Warning, "without kube-proxy", containers("calico-node")},
+		{"fencing", check.Warning, "can run code as root, by changing: /opt/fence", and(fencing,
+			func(f *facts.Facts) { f.Tamperable = []string{"/opt/fence"} })},
 	} {
 		f := factstest.ProtectedNode()
 		factstest.WithNodes(f, "a/x b/y w/x")

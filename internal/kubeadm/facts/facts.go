@@ -36,6 +36,7 @@ type Facts struct {
 
 	Loss       nodeloss.Settings // those of the installed watcher
 	LossErr    error             // why they cannot be read, or a command cannot be started
+	Tamperable []string          // paths through which a user other than root can change a command
 	PreferPods string            // its label selector, or empty
 
 	// On a control-plane node:
@@ -151,6 +152,9 @@ func Gather(ctx context.Context) (f *Facts, a API, err error) {
 	}
 	f.readServices(ctx)
 	f.Loss, f.PreferPods, f.LossErr = readWatcherSettings()
+	if f.LossErr == nil {
+		f.Tamperable, f.LossErr = tamperable(f.Loss.FenceCommand, f.Loss.PowerOnCommand)
+	}
 	if f.Node.IsControlPlane() {
 		f.APIServerErr = OwnAPIServer(f.Node).Ready(ctx)
 		f.checkAccess(ctx)

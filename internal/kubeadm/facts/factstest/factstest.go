@@ -28,11 +28,13 @@ func ProtectedNode() *facts.Facts {
 	nodes[1].Name = "b"
 	kubelet := facts.Client{Check: "kubelet", Program: "kubelet", Unit: "kubelet.service",
 		Kubeconfig: "/etc/kubernetes/kubelet.conf"}
+	kubeProxy := &corev1.Pod{}
+	kubeProxy.Spec.Containers = []corev1.Container{{Name: facts.KubeProxyName}}
 	return &facts.Facts{
 		Node: facts.Node{Name: "a", Etcd: &facts.LocalEtcd{},
 			APIServer: &facts.StaticPod{Command: []string{facts.ReconcilerFlag}}},
 		State: &facts.State{Endpoints: facts.EndpointsOn, Applications: true},
-		Loss:  nodeloss.Defaults(), Survey: &facts.Survey{Catalog: catalog()},
+		Loss:  nodeloss.Defaults(), Survey: &facts.Survey{Catalog: catalog(), Pods: []*corev1.Pod{kubeProxy}},
 		Cluster: facts.Cluster{Nodes: nodes,
 			KubeProxy: &facts.KubeProxyConfig{Server: facts.ProxyServer, Former: &Endpoint}},
 		Clients: []facts.ClientStatus{
