@@ -27,52 +27,52 @@ func Cases() []Case {
 	back := Options{Seeds: []string{"learner", "promoting", "returned"}}
 	late := Options{Operators: true, Seeds: []string{"late"}}
 	return []Case{
-		{Off: without(A0), Opt: Options{Third: true, Rare: true}, Text: "a configuration is in force before its commit is on disk",
-			Stays: "etcd promises it; the surgery's removal is committed on disk by the append itself"},
-		{Off: without(P1), Opt: o, Text: "the store takes every swap"},
+		{Off: without(A0), Opt: Options{Third: true, Rare: true}, Text: "a configuration takes effect before its commit is on disk",
+			Stays: "etcd guarantees it, and the offline append commits its own removal on disk"},
+		{Off: without(P1), Opt: o, Text: "the store accepts every compare-and-swap"},
 		{Off: without(P1Nonce), Opt: o, Text: "a claim of unknown outcome counts as won if the record names this member"},
 		{Off: without(P1ReadBack), Opt: o, Text: "a claim counts without being read back"},
 		{Off: without(P2), Opt: o, Text: "a claim keeps the generation"},
 		{Off: without(P4Gen), Opt: o, Text: "P4 (a): the token's generation"},
-		{Off: without(P4Applied), Opt: back, Text: "P4 (a): the token may be in the tail only",
-			Stays: "whoever has the token's entry in its log has all before it, as P14 writes it; it guards against a token that P14 did not write"},
-		{Off: without(P4Names), Opt: late, Text: "P4 (a): the token's names (schedule made by hand)"},
+		{Off: without(P4Applied), Opt: back, Text: "P4 (a): the token does not have to be applied",
+			Stays: "under P14, a log with the token's entry has all earlier entries. The rule guards against a token that was written in another way"},
+		{Off: without(P4Names), Opt: late, Text: "P4 (a): the token's member IDs (the schedule is scripted)"},
 		{Off: without(P4Term, P14Conn), Opt: late, Text: "P4 (a): the token entry's term",
-			Stays: "the names cover it, since an ID is never used twice"},
-		{Off: without(P4End, A2), Opt: rare, Text: "P4 (b): the claim's log end, on a disk that loses what it synced"},
-		{Off: without(P4Whole, A2), Opt: rare, Text: "P4 (b): the whole note, on such a disk"},
-		{Off: without(P4Tail), Opt: rare, Text: "operations on the token's key in the tail", Stays: "defence in depth: P4 (a) asks for the record's generation, P5 for the configuration"},
-		{Off: without(P5), Opt: third, Text: "the last configuration alone counts"},
-		{Off: without(P5Pair), Opt: third, Text: "a third voter does not matter"},
+			Stays: "the member IDs cover it, because an ID is never reused"},
+		{Off: without(P4End, A2), Opt: rare, Text: "P4 (b): the claim's log end, on a disk that loses synced data"},
+		{Off: without(P4Whole, A2), Opt: rare, Text: "P4 (b): the whole note, on a disk that loses synced data"},
+		{Off: without(P4Tail), Opt: rare, Text: "the check of later operations on the token's key", Stays: "it is defense in depth, because P4 (a) checks the record's generation and P5 checks the configuration"},
+		{Off: without(P5), Opt: third, Text: "only the last configuration is checked"},
+		{Off: without(P5Pair), Opt: third, Text: "a third voter is ignored"},
 		{Off: without(P5Log), Opt: Options{Third: true, Compaction: true}, Text: "the log need not reach back to the token's entry"},
-		{Off: without(P7Lock), Opt: o, Text: "data are read and the swap is made while etcd runs"},
-		{Off: without(P7Order), Opt: o, Text: "append, then swap"},
-		{Off: without(P7Own), Opt: o, Text: "one appends on any claim in the own name"},
-		{Off: without(P8Term), Opt: o, Text: "the append in the same term"},
-		{Off: without(P8Truncate), Opt: o, Text: "the append drops the tail"},
-		{Off: without(P10Confirm), Opt: rare, Text: "a learner before the first confirmation", Stays: "the confirmation is the evidence against rolled-back data (A2 broken)"},
-		{Off: without(P10Index, A2), Opt: rare, Text: "the confirmation, on a disk that loses what it synced"},
+		{Off: without(P7Lock), Opt: o, Text: "the data is read and the claim is made while etcd is running"},
+		{Off: without(P7Order), Opt: o, Text: "the append comes before the compare-and-swap"},
+		{Off: without(P7Own), Opt: o, Text: "a member appends after any claim that names it"},
+		{Off: without(P8Term), Opt: o, Text: "the append uses the current term"},
+		{Off: without(P8Truncate), Opt: o, Text: "the append drops uncommitted entries"},
+		{Off: without(P10Confirm), Opt: rare, Text: "a learner is added before the first confirmation", Stays: "the confirmation is the evidence against rolled-back data (A2 broken)"},
+		{Off: without(P10Index, A2), Opt: rare, Text: "the confirmation, on a disk that loses synced data"},
 		{Off: without(P13), Opt: rare, Text: "the log is always kept", Stays: "a loser commits nothing above a fork, unless a claim was forced (below) or a store rolled back"},
-		{Off: without(P14Leads, P14Lists), Opt: back, Text: "list and token through any member, without the members' local lists"},
-		{Off: without(P14Leads), Opt: back, Text: "list and token through any member", Stays: "the leader's local list covers it"},
-		{Off: without(P14Lists), Opt: back, Text: "without the members' local lists",
-			Stays: "a linearizable list through the leading member has waited for that member's apply"},
-		{Off: without(P14Txn, P14Conn), Opt: late, Text: "without the transaction", Stays: "P4's names cover it"},
-		{Off: without(P14Conn), Opt: late, Text: "a connection that outlives etcd", Stays: "P4's names cover it"},
-		{Off: without(P15, A2), Opt: rare, Text: "the commit mark, on a disk that loses what it synced"},
-		{Off: without(P16), Opt: rare, Text: "a lone survivor does not look at the record", Stays: "against clones and forced claims (below), which the model has not"},
-		{Off: without(A1), Opt: o, Text: "A1: the store is rolled back (nothing closes it, P17 narrows it)"},
-		{Off: without(A1, P17), Opt: o, Text: "no memory of the highest generation"},
-		{Off: without(P19Flag), Opt: ops, Text: "a token in spite of the drain flag", Stays: "without it a drain is undone, no write is lost"},
-		{Off: without(P19Whole), Opt: ops, Text: "a drain claims though the pair is not whole"},
-		{Off: without(P19Leads), Opt: ops, Text: "the other member removes the survivor of a drain", Stays: "etcd refuses through a member without a quorum; the survivor's log then holds its own removal (P5)"},
+		{Off: without(P14Leads, P14Lists), Opt: back, Text: "any member may serve the member list and write the token, and the members' local lists are not checked"},
+		{Off: without(P14Leads), Opt: back, Text: "any member may serve the member list and write the token", Stays: "the leader's local list covers it"},
+		{Off: without(P14Lists), Opt: back, Text: "the members' local lists are not checked",
+			Stays: "a linearizable list from the leader waits until the leader has applied its log"},
+		{Off: without(P14Txn, P14Conn), Opt: late, Text: "the token is written without a transaction", Stays: "the member IDs in P4 cover it"},
+		{Off: without(P14Conn), Opt: late, Text: "the token's write is retried across a restart of etcd", Stays: "the member IDs in P4 cover it"},
+		{Off: without(P15, A2), Opt: rare, Text: "the commit mark, on a disk that loses synced data"},
+		{Off: without(P16), Opt: rare, Text: "a lone survivor does not check the record", Stays: "it guards against cloned disks and forced claims (below), which this model does not include"},
+		{Off: without(A1), Opt: o, Text: "A1: the store is rolled back (no rule prevents this, and P17 reduces the risk)"},
+		{Off: without(A1, P17), Opt: o, Text: "the agent does not remember the highest generation"},
+		{Off: without(P19Flag), Opt: ops, Text: "the token is written during a member drain", Stays: "without it, a member drain is undone, but no write is lost"},
+		{Off: without(P19Whole), Opt: ops, Text: "a member drain claims although the pair is not whole"},
+		{Off: without(P19Leads), Opt: ops, Text: "the other member removes the survivor of a drain", Stays: "etcd rejects the removal at a member without a quorum, and otherwise the survivor's log contains its own removal (P5)"},
 		{Off: without(P21Led), Opt: rare, Text: "a claim is given back by a member that has led"},
-		{Off: without(P21Applied), Opt: rare, Text: "a claim is given back though the removal was applied", Stays: "in the model the database can be taken back with the log; etcd's cannot"},
+		{Off: without(P21Applied), Opt: rare, Text: "a claim is given back although the removal was applied", Stays: "the model's database can be rolled back with the log, but etcd's cannot"},
 		{Off: without(P21Live), Opt: Options{Rare: true, Seeds: []string{"live-removal"}}, Text: "a live claim is given back, and its messages arrive after that"},
 		{Off: without(P31End), Opt: Options{Seeds: []string{"live-follower"}}, Text: "the log's end is not compared after the vote"},
-		{Off: without(P34), Opt: Options{Seeds: []string{"lone"}}, Text: "a claim needs no note of the other member"},
-		{Off: without(P34Port), Opt: Options{Seeds: []string{"lone"}}, Text: "a note is written before the restarted etcd has committed an entry"},
-		{Off: without(P34Absent), Opt: Options{Seeds: []string{"noted"}}, Text: "the assumption of P34: etcd starts on a stale snapshot although its agent has vouched for it (nothing closes it)"},
+		{Off: without(P34), Opt: Options{Seeds: []string{"lone"}}, Text: "a claim does not require the other member's Raft note"},
+		{Off: without(P34Port), Opt: Options{Seeds: []string{"lone"}}, Text: "a Raft note is written before the restarted etcd has committed an entry"},
+		{Off: without(P34Absent), Opt: Options{Seeds: []string{"noted"}}, Text: "the assumption of P34: etcd starts on a stale snapshot although its agent has noted the right voters (no rule prevents this)"},
 	}
 }
 
@@ -165,7 +165,7 @@ func (c Case) Recorded() (r Row, err error) {
 
 // WriteTable prints rows as markdown.
 func WriteTable(out io.Writer, rows []Row) {
-	fmt.Fprintln(out, "| Off | What is off | Schedule | Breaks |")
+	fmt.Fprintln(out, "| Rule | What is disabled | Schedule | Violates |")
 	fmt.Fprintln(out, "|---|---|---|---|")
 	for _, r := range rows {
 		if r.Found == nil {
@@ -173,7 +173,7 @@ func WriteTable(out io.Writer, rows []Row) {
 			if why == "" {
 				why = "not found within this effort"
 			}
-			fmt.Fprintf(out, "| %s | %s | none in %s states and %s moves: %s | |\n", r.Off, r.Text, count(int64(r.States)), count(r.Moves), why)
+			fmt.Fprintf(out, "| %s | %s | no violation in %s states and %s moves: %s | |\n", r.Off, r.Text, count(int64(r.States)), count(r.Moves), why)
 			continue
 		}
 		fmt.Fprintf(out, "| %s | %s | %d moves from *%s* (%d from the beginning) | %s |\n", r.Off, r.Text, len(r.Found.Moves), r.Found.Seed, len(r.Found.Moves)+seedLength(r.Found.Seed), r.Found.Ends)

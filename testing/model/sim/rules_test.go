@@ -78,19 +78,19 @@ var rules = []rule{
 		"1 alone 200 33:kill,0",
 		"3 learning 200 156:crash,1",
 	}},
-	{"force-term", "P18: a forced append in the next term, as any other", Off{ForceTerm: true}, []string{
+	{"force-term", "P18: a forced append uses the next term, like any other append", Off{ForceTerm: true}, []string{
 		"10 alone 200 11:isle,0 70:force,0",
 		"7 alone 200 49:cut 193:force,0",
 	}},
-	{"force-keep", "P13, P18: a forced claim in the history is like any other", Off{KeepForced: true}, []string{
+	{"force-keep", "P13, P18: a forced claim in the history is treated like any other claim", Off{KeepForced: true}, []string{
 		"4 whole 200 20:third 45:isle,1 45:burst,24 65:third- 68:third- 70:force,1 71:crash,0",
 		"5 whole 200 20:third 45:isle,0 45:burst,24 65:third- 68:third- 70:force,0 71:crash,1",
 	}},
-	{"order", "P7, P18: one appends on the order, and swaps afterwards", Off{OrderSwap: true}, []string{
+	{"order", "P7, P18: a member appends on an order, before its own compare-and-swap", Off{OrderSwap: true}, []string{
 		"12 joining 200 99:fuse,0,37 103:force,0 111:force,0 117:arb,0,2",
 		"182 alone 200 43:off,0 52:force,1 58:arb,1,2 58:force,0",
 	}},
-	{"place", "P18: a forced append is made in the log itself, where a kill can cut it short", Off{InPlace: true}, []string{
+	{"place", "P18: a forced append is made in place, where a crash can interrupt it", Off{InPlace: true}, []string{
 		"122 whole 200 18:trap,1,18 29:burst,6 29:burst,3 30:cut 107:heal,0 127:cut 138:arb,0,1 140:force,0 153:arbup 158:afuse,0,9 180:heal,0",
 		"395 whole 200 18:trap,1,14 29:burst,6 29:burst,3 30:cut 106:heal,0 127:cut 138:arb,0,1 140:force,0 153:arbup 158:afuse,0,6 180:heal,0",
 	}},
@@ -98,7 +98,7 @@ var rules = []rule{
 		"1 whole 200 10:force,0 60:third 80:isle,0",
 		"10 whole 200 10:force,1 60:third 80:isle,1",
 	}},
-	{"fence", "P16: a lone survivor does not look at a record that names somebody else", Off{Fence: true}, []string{
+	{"fence", "P16: a lone survivor ignores a record that names another member", Off{Fence: true}, []string{
 		"10 alone 200 11:isle,0 70:force,0",
 		"12 joining 200 76:cut1,0 149:force,0",
 	}},
@@ -141,11 +141,11 @@ var rules = []rule{
 	{"applying", "P7: a survivor that applies its log is stopped for another claim", Off{Applying: true}, []string{
 		"1 whole 200 60:slowstart,0,150 60:off,1",
 	}},
-	{"evidence", "P34: a claim needs no note of the other member", Off{Evidence: true}, []string{
+	{"evidence", "P34: a claim does not require the other member's Raft note", Off{Evidence: true}, []string{
 		"21 pending 200 60:elder,0,140 60:stale,0,1 60:term,0 90:cut 90:term,0",
 		"2 whole 200 60:unsafe,0,140 80:refound,0 80:cut",
 	}},
-	{"absent", "P34: its assumption; etcd starts twice while the agent is away, and writes a stale snapshot the first time", Off{Absent: true}, []string{
+	{"absent", "P34: the assumption of P34, because etcd starts twice while the agent is down, and writes a stale snapshot the first time", Off{Absent: true}, []string{
 		"5 pending 200 60:hang,0,100 60:stale,0,1 60:term,0 80:cut 80:term,0",
 	}},
 	{"unsafe", "A0: etcd is restarted although it has --force-new-cluster", Off{Unsafe: true}, []string{

@@ -20,7 +20,7 @@ func TestTable(t *testing.T) {
 		{"read-back", "P1.read-back"}, {"applying", "P7.applying"}, {"evidence", "P34"}, {"absent", "P34.absent"}, {"unsafe", "A0.flags"},
 	}
 	var b strings.Builder
-	b.WriteString("\n| Off | What is off | Schedule of the simulation | Breaks |\n|---|---|---|---|\n")
+	b.WriteString("\n| Rule | What is disabled | Schedule of the simulation | The simulation reports |\n|---|---|---|---|\n")
 	when := regexp.MustCompile(`^t\d+: `)
 	for _, row := range rows {
 		for _, r := range rules {
