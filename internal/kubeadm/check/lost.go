@@ -41,10 +41,21 @@ func evaluateFencing(f *facts.Facts) check.Result {
 		return failed(f.LossErr.Error(),
 			"fix that, or run "+facts.InstallCommand+" with a different value")
 	}
-	if len(f.Tamperable) > 0 {
-		return warned("a user other than root can run code as root, by changing: "+
-			facts.ListNames(f.Tamperable), "make root the owner, and run chmod go-w")
+	r := evaluateFencedPods(f)
+	if len(f.Tamperable) == 0 {
+		return r
 	}
+	const remedy = "make root the owner of those paths, and run chmod go-w on them"
+	var says findings
+	says.add("a user other than root can run code as root, by changing", f.Tamperable)
+	if r.State != check.Warning {
+		return warned(says.String(), remedy)
+	}
+	return warned(append(says, r.Detail).String(), remedy+"; "+r.Remedy)
+}
+
+// evaluateFencedPods says what node fencing, or the lack of it, would do to pods and volumes.
+func evaluateFencedPods(f *facts.Facts) check.Result {
 	if f.Survey == nil {
 		return withoutSurvey(f)
 	}

@@ -130,6 +130,9 @@ func TestWhatWouldNotSurvive(t *testing.T) {
 		{"network-plugin", check.Warning, "without kube-proxy", containers("calico-node")},
 		{"fencing", check.Warning, "can run code as root, by changing: /opt/fence", and(fencing,
 			func(f *facts.Facts) { f.Tamperable = []string{"/opt/fence"} })},
+		{"fencing", check.Warning, "/opt/fence; fencing would leave these pods down",
+			and(runs("StatefulSet", "a a"), fencing, localVolume,
+				func(f *facts.Facts) { f.Tamperable = []string{"/opt/fence"} })},
 	} {
 		f := factstest.ProtectedNode()
 		factstest.WithNodes(f, "a/x b/y w/x")

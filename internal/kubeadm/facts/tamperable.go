@@ -9,28 +9,45 @@ import (
 )
 
 // tamperable returns the files and directories through which a user other than root can change one
-// of these commands. It checks the path as given, and the path that its symbolic links resolve to.
+// of these commands. It follows every symbolic link on the way to them.
 func tamperable(commands ...string) (paths []string, err error) {
-	for _, command := range commands {
-		if command == "" {
-			continue
-		}
-		target, err := filepath.EvalSymlinks(command)
-		if err != nil {
-			return nil, err
-		}
-		for _, path := range append(withParents(command), withParents(target)...) {
+	seen := map[string]bool{}
+	queue := slices.DeleteFunc(slices.Clone(commands), func(c string) bool { return c == "" })
+	for ; len(queue) > 0; queue = queue[1:] {
+		for _, path := range withParents(queue[0]) {
+			if seen[path] {
+				break
+			}
+			seen[path] = true
 			info, err := os.Lstat(path)
 			if err != nil {
 				return nil, err
 			}
 			owner := info.Sys().(*syscall.Stat_t)
-			if othersMayChange(info.Mode(), owner.Uid, owner.Gid) && !slices.Contains(paths, path) {
+			if othersMayChange(info.Mode(), owner.Uid, owner.Gid) {
 				paths = append(paths, path)
 			}
+			if info.Mode()&fs.ModeSymlink == 0 {
+				continue
+			}
+			target, err := linkTarget(path)
+			if err != nil {
+				return nil, err
+			}
+			queue = append(queue, target)
 		}
 	}
 	return paths, nil
+}
+
+// linkTarget returns the absolute path that a link points to, which may be another link.
+func linkTarget(link string) (string, error) {
+	target, err := os.Readlink(link)
+	if err != nil || filepath.IsAbs(target) {
+		return target, err
+	}
+	dir, err := filepath.EvalSymlinks(filepath.Dir(link))
+	return filepath.Join(dir, target), err
 }
 
 func withParents(path string) []string {

@@ -36,9 +36,10 @@ func TestTamperableFollowsLinks(t *testing.T) {
 		t.Fatal(err)
 	}
 	open, link := filepath.Join(dir, "open"), filepath.Join(dir, "link")
-	script := filepath.Join(open, "fence")
+	script := filepath.Join(dir, "fence")
 	err = errors.Join(os.Mkdir(open, 0o755), os.Chmod(open, 0o777),
-		os.WriteFile(script, nil, 0o755), os.Symlink(script, link))
+		os.WriteFile(script, nil, 0o755),
+		os.Symlink(script, filepath.Join(open, "middle")), os.Symlink("open/middle", link))
 	if err != nil {
 		t.Fatal(err)
 	}
