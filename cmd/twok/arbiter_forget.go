@@ -88,7 +88,7 @@ func (o *forgetOptions) run(c *cli.Context) error {
 		return arbiterError(err)
 	}
 	_, err = fmt.Fprintf(c.App.Writer,
-		"the record is ended: the agents of a new pair will create their own at %s\n", o.arbiter)
+		"the record is retired: the agents of a new pair will create their own at %s\n", o.arbiter)
 	return err
 }
 

@@ -116,7 +116,7 @@ func TestForgetWatches(t *testing.T) {
 	url, reg := claimStore(t, claimable(time.Second, time.Now()))
 	errs := writtenWhileWatched(t, reg)
 	code := run(t.Context(), []string{"twok", "arbiter", "forget", "--arbiter", url, "--accept-data-loss", "--yes"}, io.Discard, &errs)
-	if stderr := errs.String(); code != exitAlive || errs.f != nil || !strings.Contains(stderr, "somebody wrote the record while it was watched") {
+	if stderr := errs.String(); code != exitAlive || errs.f != nil || !strings.Contains(stderr, "the record changed while it was being watched") {
 		t.Errorf("exit %d: %s", code, stderr)
 	}
 	current(t, reg)

@@ -73,7 +73,7 @@ var kinds = map[actKind]struct {
 	markPod:         {withdraws, "PodsMarked", "marked pods not ready", false},
 	withdraw:        {withdraws, "EndpointsWithdrawn", "removed pods from EndpointSlices", false},
 	disconnect:      {withdraws, "PodsDisconnected", "closed the connections to pods", false},
-	freeLease:       {withdraws, "LeaseFreed", "freed Leases that the node has given up", false},
+	freeLease:       {withdraws, "LeaseFreed", "freed Leases that the node no longer renews", false},
 	spare:           {accuses, "NotFenced", "the node keeps its pods, and is not fenced", false},
 	stopScheduling:  {replaces, "SchedulingStopped", "set the taint twok/lost", false},
 	releasePod:      {replaces, "PodsReplaced", "requested replacement pods", false},

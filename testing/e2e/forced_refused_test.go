@@ -95,7 +95,7 @@ func TestForcedRolledBack(t *testing.T) {
 		p.reason(survivor, "rolled-back")
 		p.ended(survivor)
 		out, _ := p.claim(0, survivor, "--data-dir", p.Site(survivor).DataDir, "--yes", "--override-live-survivor")
-		if !regexp.MustCompile(`given up +at least [1-9]`).MatchString(out) {
+		if !regexp.MustCompile(`data loss +at least [1-9]`).MatchString(out) {
 			t.Errorf("the command does not say that entries are given up:\n%s", out)
 		}
 		p.role(survivor, "alone")

@@ -204,7 +204,7 @@ func (f *statusFacts) etcdNotStarted() verdict {
 	if f.etcd.Stopped {
 		how = "twok stopped it"
 	}
-	v.waitingFor = "somebody to start etcd"
+	v.waitingFor = "an administrator to start etcd"
 	if f.etcdDown > 0 {
 		v.waitingFor += fmt.Sprintf(": %s %v ago, and none has run since", how,
 			f.etcdDown.Round(time.Second))
@@ -352,6 +352,6 @@ var waitingForByReason = map[failover.Reason]string{
 	failover.ApplyingLog:    "etcd to apply its log",
 	failover.VoteUnsure:     "the other member's agent to check its Raft configuration",
 	failover.WriteNotShown:  "the store to show a write",
-	failover.Drained:        "somebody to run twok undrain",
+	failover.Drained:        "an administrator to run twok undrain",
 	failover.HandedOver:     "the member that handed over to be started",
 }

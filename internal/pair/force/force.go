@@ -325,7 +325,7 @@ func (c Case) Watch(ctx context.Context, r arbiter.Register,
 		now := time.Now()
 		if err == nil {
 			if v != c.Version {
-				return fmt.Errorf("%w: somebody wrote the record while it was watched", ErrAlive)
+				return fmt.Errorf("%w: the record changed while it was being watched", ErrAlive)
 			}
 			left -= now.Sub(last)
 		}

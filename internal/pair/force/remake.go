@@ -12,7 +12,7 @@ import (
 )
 
 // Vouched is what only the operator can know if the record is lost.
-const Vouched = "You vouch that the other member is not running, and that it will not start " +
+const Vouched = "You confirm that the other member is not running, and that it will not start " +
 	"again with its data. Without the record twok can neither verify that nor report which writes " +
 	"are lost. If that member comes back with the old arbiter or with none, it can accept writes " +
 	"too, until its agent reads the new record."

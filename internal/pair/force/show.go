@@ -72,11 +72,11 @@ func (c Case) Show(out io.Writer, now time.Time) error {
 	}
 	switch n, known := c.GivenUp(); {
 	case !known:
-		row("given up", "not known: whatever the other member acknowledged beyond this one's data")
+		row("data loss", "not known: whatever the other member acknowledged beyond this one's data")
 	case n == 0:
-		row("given up", "nothing that the record knows of, but it knows only up to index %d%s", ref, asOf)
+		row("data loss", "nothing that the record knows of, but it knows only up to index %d%s", ref, asOf)
 	default:
-		row("given up", "at least %d entries up to index %d%s, and whatever came after", n, ref, asOf)
+		row("data loss", "at least %d entries up to index %d%s, and any later ones", n, ref, asOf)
 	}
 	switch fork := c.fork().Index; {
 	case fork == 0:

@@ -126,7 +126,7 @@ var losses = []struct {
 		o.reinstallArbiter("arbiter.example")
 		o.destroy(o.a)
 		o.join(o.b, "force a claim as twok status describes")
-		o.b.Says(lab.Pasting("b", o.told(o.b, "twok arbiter claim [^`]*")), 0, "You vouch", "leads")
+		o.b.Says(lab.Pasting("b", o.told(o.b, "twok arbiter claim [^`]*")), 0, "You confirm", "leads")
 		o.replace(o.a, o.b)
 	}},
 	{"site, then the survivor for good", signal, func(o *operator) {

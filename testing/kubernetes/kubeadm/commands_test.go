@@ -86,7 +86,7 @@ func (c *cluster) restore() {
 		strings.Contains(names, "not-saved") {
 		c.Errorf("after the restore there are\n%s", names)
 	}
-	c.a.Says(lab.Pasting("my-pair", printed("arbiter forget")), 0, "the record is ended")
+	c.a.Says(lab.Pasting("my-pair", printed("arbiter forget")), 0, "the record is retired")
 	c.protected()
 	c.works(time.Now(), c.members...)
 }

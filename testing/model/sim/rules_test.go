@@ -145,7 +145,7 @@ var rules = []rule{
 		"21 pending 200 60:elder,0,140 60:stale,0,1 60:term,0 90:cut 90:term,0",
 		"2 whole 200 60:unsafe,0,140 80:refound,0 80:cut",
 	}},
-	{"absent", "P34: the assumption of P34, because etcd starts twice while the agent is down, and writes a stale snapshot the first time", Off{Absent: true}, []string{
+	{"absent", "P34: the assumption of P34: etcd starts twice while the agent is down, and writes a stale snapshot the first time", Off{Absent: true}, []string{
 		"5 pending 200 60:hang,0,100 60:stale,0,1 60:term,0 80:cut 80:term,0",
 	}},
 	{"unsafe", "A0: etcd is restarted although it has --force-new-cluster", Off{Unsafe: true}, []string{
