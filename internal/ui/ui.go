@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 	"text/tabwriter"
+	"unicode/utf8"
 
 	"github.com/urfave/cli/v2"
 
@@ -127,9 +129,9 @@ func PrintJSON[T any](out io.Writer, v T) error {
 
 // Printable keeps a stored text from controlling the terminal.
 func Printable(s string) string {
-	q := fmt.Sprintf("%q", s)
-	if plain := q[1 : len(q)-1]; plain == s {
+	isControl := func(r rune) bool { return !strconv.IsPrint(r) }
+	if utf8.ValidString(s) && !strings.ContainsFunc(s, isControl) {
 		return s
 	}
-	return q
+	return strconv.Quote(s)
 }
