@@ -312,7 +312,8 @@ func (c *Checks) setResults(rs []check.Result, diskFailure error, rejoining, out
 func (ins *Inspector) logChanges(rs []check.Result, before, logged map[string]check.State) bool {
 	changed := false
 	bars := map[string]bool{}
-	if ins.agent.View().Phase.HasLeader() {
+	hasLeader := ins.agent.View().Phase.HasLeader()
+	if hasLeader {
 		for _, r := range preflight.Barring(rs, nil, false) {
 			bars[r.Name] = true
 		}
@@ -321,6 +322,9 @@ func (ins *Inspector) logChanges(rs []check.Result, before, logged map[string]ch
 		last, known := before[r.Name]
 		before[r.Name] = r.State
 		changed = changed || !known || last != r.State
+		if r.State == check.NotChecked && !hasLeader {
+			continue // its remedy, such as to start etcd, is wrong while the agent keeps etcd stopped
+		}
 		was, everLogged := logged[r.Name]
 		if !everLogged {
 			was = check.OK
