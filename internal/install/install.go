@@ -119,6 +119,9 @@ func (p *Prepared) Print(out io.Writer) error { return p.in.Print(out) }
 // Check runs the command's own check as the service's user, whom it creates if need be.
 func (p *Prepared) Check(ctx context.Context) error {
 	in := p.in
+	if err := in.checkNoOtherAgent(ctx); err != nil {
+		return err
+	}
 	if in.User.Missing {
 		fmt.Fprintln(in.options.Log, "creating the user", in.User.Name)
 		created, err := systemd.Create(ctx, in.User.Name)
@@ -130,7 +133,10 @@ func (p *Prepared) Check(ctx context.Context) error {
 	if in.options.SkipCheck {
 		return nil
 	}
-	return in.check(ctx)
+	if err := in.check(ctx); err != nil {
+		return err
+	}
+	return in.checkHealthPortIsFree(ctx)
 }
 
 // Apply writes the files, starts the unit, and waits until it works. Check comes first.
