@@ -47,8 +47,8 @@ The command requires a running pair in which both members respond, or a survivor
 alone. It creates the record, then writes the pair token through the leader
 (docs/design/protocol.md, P3, P14). It never overwrites a record that belongs to another cluster
 or that a pair has used. If one member is alone during the move, the other one rejoins with an
-empty log. Afterward, restart both agents with the new --arbiter. Until then, they report
-record-elsewhere and the pair is unprotected.
+empty log. Agents that already use this --arbiter adopt the record automatically. An agent with
+another URL reports record-elsewhere, and the pair is unprotected until you change its --arbiter.
 
 Exit codes:
 0      the pair is bound to the record, or already was
@@ -147,7 +147,8 @@ func (o *initOptions) run(c *cli.Context) error {
 		_, err = fmt.Fprintf(c.App.Writer, "agents that run with --arbiter %s pick it up automatically\n",
 			o.arbiter)
 	case res.Before != "":
-		_, err = fmt.Fprintf(c.App.Writer, "it was bound to %s: start both agents with --arbiter %s\n",
+		_, err = fmt.Fprintf(c.App.Writer, "it was bound to %s. Agents that run with --arbiter %s "+
+			"pick up the new record automatically; give any other agent that URL\n",
 			res.Before, o.arbiter)
 	}
 	return err

@@ -116,7 +116,8 @@ func evaluateAgent(st agent.Status, healthy bool, unsureFor time.Duration) (stri
 		return "not armed yet. Install the agent on the other member (the leader) if it has none. " +
 			"That agent arms both.", true
 	case why == failover.VoteUnsure && unsureFor >= otherAgentsNote && len(st.Warnings) == 0:
-		return "not armed yet. Install or upgrade the agent on the other member to arm both.", true
+		return "not armed yet. Both are armed when the other member has an agent of this release " +
+			"that uses the same arbiter.", true
 	case len(st.Warnings) > 0:
 		return "these checks to pass: " + strings.Join(st.Warnings, ", "), false
 	case why == failover.StoreNotTried:

@@ -39,8 +39,8 @@ func (in *installation) sayMemberSteps(host, port, ca string) error {
 	}
 	in.joinToken = joinToken{url: record, caHash: publicKeyHash(cert), secret: secret}.encode()
 	in.next = append(in.next, "  twok service install agent --join", "",
-		"On the nodes of a kubeadm cluster, run `twok kubeadm install --join` instead. "+
-			"For each additional",
+		"On the nodes of a kubeadm cluster, run `twok kubeadm install --join` instead.",
+		"With the compose file, follow docs/docker.md instead. For each additional",
 		"pair, add --arbiter "+record+" with a different name instead of my-pair.",
 		"The command asks for this join token. Anyone with it can write the records, so keep it secret:")
 	return nil

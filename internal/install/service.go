@@ -160,7 +160,8 @@ func MayManage(command string) error {
 			"run it with sudo; --print shows what it would do")
 	case !systemd.Booted():
 		return ui.Hint(errors.New("this machine is not running systemd"),
-			"--print shows the settings for another service manager; for pods see docs/pods.md")
+			"--print shows the settings for another service manager; in a container, "+
+				"see docs/docker.md or docs/pods.md")
 	}
 	return nil
 }

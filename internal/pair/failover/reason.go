@@ -140,7 +140,8 @@ var reasonText = [numReasons]text{
 	RecordFuture: {"record-future",
 		"the record was written by a newer twok: upgrade this agent"},
 	RecordElsewhere: {"record-elsewhere", "the pair is bound to another record: point both agents " +
-		"to the same arbiter URL; after a move, run `twok service install agent --join` here too"},
+		"to the same arbiter URL; after a move, run `twok service install agent --join` here too, " +
+		"unless the agent runs in a container"},
 	RecordOld: {"record-old", "the record is older than one seen before, so the store was rolled " +
 		"back: while the pair has a leader, run twok arbiter init --rebind with the same arbiter URL"},
 	StoreUntrusted: {"store-untrusted", "the store cannot be this pair's arbiter, because its " +
@@ -276,8 +277,8 @@ var reasonText = [numReasons]text{
 		"the survivor still responds, stop its etcd; if this member's log is empty, see " +
 		"docs/tasks/force-claim.md"},
 	VoteUnsure: {"vote-unsure", "twok cannot confirm that the other member needs this one for each " +
-		"write: run its agent in enforce mode and at this release, and check twok status there; see " +
-		"docs/tasks/raft-voters.md"},
+		"write: run its agent in enforce mode, at this release and with the same arbiter, and check " +
+		"twok status there; see docs/tasks/raft-voters.md"},
 	VotersDiffer: {"voters-differ", "the voters in this etcd's Raft configuration differ from its " +
 		"member list: the agent repairs that and restarts etcd, unless the pair is paused, a check " +
 		"bars this member, or etcd's binary or settings have changed since it started"},
@@ -319,7 +320,8 @@ var reasonText = [numReasons]text{
 
 // JoinAnew is the remedy for an arbiter that will not answer again.
 const JoinAnew = "if it is permanently gone, see docs/tasks/move-store.md; with a new or " +
-	"reinstalled twok arbiter, just run `twok service install agent --join` on both members"
+	"reinstalled twok arbiter, run `twok service install agent --join` on both members, unless " +
+	"the agents run in containers"
 
 const setModeEnforce = "set --mode enforce on both members, or write enforce to the file named " +
 	"mode in --config-dir"

@@ -74,7 +74,7 @@ func (c Case) Show(out io.Writer, now time.Time) error {
 	case !known:
 		row("data loss", "not known: whatever the other member acknowledged beyond this one's data")
 	case n == 0:
-		row("data loss", "nothing that the record knows of, but it knows only up to index %d%s", ref, asOf)
+		row("data loss", "none that the record knows of, but it knows only up to index %d%s", ref, asOf)
 	default:
 		row("data loss", "at least %d entries up to index %d%s, and any later ones", n, ref, asOf)
 	}

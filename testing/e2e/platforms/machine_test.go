@@ -28,6 +28,7 @@ type world struct {
 	setup
 	net    *network.Network
 	a, b   *machine
+	third  *machine // nil unless it runs twok's own arbiter
 	access storeAccess
 
 	tls    *lab.TLS // of the test's clients

@@ -22,11 +22,13 @@ var (
 	milvus = setup{name: "Milvus", minor: "3.5", runner: "container", user: "root",
 		docker:   "-p 2379:2379 -p 2380:2380 -v /srv/volumes/etcd:/etcd -e ETCD_SNAPSHOT_COUNT=50000",
 		settings: member + everywhere + "data-dir=/etcd"}
+
+	// compose has the shipped settings.
+	compose = setup{name: "compose", minor: "3.6", runner: "compose", hosts: "names"}
 )
 
 var platforms = []setup{
-	kubeadm, debian, milvus,
-	{name: "compose", minor: "3.6", runner: "compose", hosts: "names"}, // with the shipped settings
+	kubeadm, debian, milvus, compose,
 	{name: "Pigsty", minor: "3.5", source: "file", login: "simple",
 		service: "Type=notify\nRestart=on-failure\nRestartSec=5\nTimeoutStartSec=60\nWorkingDirectory=" + dataDir,
 		settings: member + withTLS + `peer-cert-file=/etc/etcd/server.crt peer-key-file=/etc/etcd/server.key

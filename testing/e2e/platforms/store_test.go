@@ -33,12 +33,13 @@ func (w *world) startStore() {
 	case "configmap":
 		w.startAPIServer()
 	default:
+		w.third = w.boot(lab.ArbiterSite)
 		w.installArbiter()
 	}
 }
 
 func (w *world) installArbiter() {
-	third, host := w.boot(lab.ArbiterSite), w.host(lab.ArbiterSite)
+	third, host := w.third, w.host(lab.ArbiterSite)
 	words := strings.Fields(third.Run("twok service install arbiter --host " + strings.Trim(host, "[]")))
 	w.access = storeAccess{url: "https://" + host + ":7379/my-pair", joinToken: words[len(words)-1]}
 	for _, m := range w.members() {

@@ -33,8 +33,9 @@ func ProtectedNode() *facts.Facts {
 	return &facts.Facts{
 		Node: facts.Node{Name: "a", Etcd: &facts.LocalEtcd{},
 			APIServer: &facts.StaticPod{Command: []string{facts.ReconcilerFlag}}},
-		State: &facts.State{Endpoints: facts.EndpointsOn, Applications: true},
-		Loss:  nodeloss.Defaults(), Survey: &facts.Survey{Catalog: catalog(), Pods: []*corev1.Pod{kubeProxy}},
+		State:  &facts.State{Endpoints: facts.EndpointsOn, Applications: true},
+		Loss:   nodeloss.Defaults(),
+		Survey: &facts.Survey{Catalog: catalog(), Pods: []*corev1.Pod{kubeProxy}},
 		Cluster: facts.Cluster{Nodes: nodes,
 			KubeProxy: &facts.KubeProxyConfig{Server: facts.ProxyServer, Former: &Endpoint}},
 		Clients: []facts.ClientStatus{
