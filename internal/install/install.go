@@ -130,11 +130,10 @@ func (p *Prepared) Check(ctx context.Context) error {
 		}
 		in.User = created
 	}
-	if in.options.SkipCheck {
-		return nil
-	}
-	if err := in.check(ctx); err != nil {
-		return err
+	if !in.options.SkipCheck {
+		if err := in.check(ctx); err != nil {
+			return err
+		}
 	}
 	return in.checkHealthPortIsFree(ctx)
 }

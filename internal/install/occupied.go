@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
-	"os"
+	"slices"
 	"time"
+
+	"github.com/prometheus/procfs"
 
 	"twok/internal/install/systemd"
 	"twok/internal/pair/member"
@@ -17,18 +20,25 @@ import (
 // would fail to start, that process would answer the wait for readiness, and at its next restart
 // the unit would take its place.
 
-// isRunning says whether a unit of this service has a process.
-func (in *installation) isRunning(ctx context.Context) (bool, error) {
+// ErrOccupied is in each of these refusals.
+var ErrOccupied = errors.New("nothing was installed")
+
+// mainPIDs returns the processes of this service's units.
+func (in *installation) mainPIDs(ctx context.Context) (pids []int, err error) {
 	units := []string{in.service.UnitName()}
 	if units[0] == agentUnit {
 		units = append(units, superviseUnit)
 	}
 	for _, unit := range units {
-		if s, err := systemd.Show(ctx, unit); err != nil || s.PID != 0 {
-			return err == nil, err
+		s, err := systemd.Show(ctx, unit)
+		if err != nil {
+			return nil, err
+		}
+		if s.PID != 0 {
+			pids = append(pids, s.PID)
 		}
 	}
-	return false, nil
+	return pids, nil
 }
 
 // checkNoOtherAgent refuses if the data directory has an agent that the installer does not manage.
@@ -36,22 +46,30 @@ func (in *installation) checkNoOtherAgent(ctx context.Context) error {
 	if in.dataDir == "" {
 		return nil
 	}
-	if running, err := in.isRunning(ctx); running || err != nil {
+	if own, err := in.mainPIDs(ctx); len(own) > 0 || err != nil {
 		return err
 	}
 	lock, err := member.LockDirectory(in.dataDir)
 	switch {
-	case errors.Is(err, member.ErrHeld):
-		return ui.Hint(fmt.Errorf("nothing was installed: the etcd of %s already has an agent, "+
-			"which is not the service %s", in.dataDir, in.Name),
-			"change that agent's settings instead (with the compose file, see docs/docker.md), "+
-				"or stop it first")
-	case errors.Is(err, os.ErrNotExist): // the directory of a new member
+	case err == nil:
+		return lock.Close()
+	case errors.Is(err, fs.ErrNotExist): // the directory of a new member
 		return nil
-	case err != nil:
+	case !errors.Is(err, member.ErrHeld):
 		return err
 	}
-	return lock.Close()
+	// systemd may have restarted the unit in the meantime.
+	if own, err := in.mainPIDs(ctx); len(own) > 0 || err != nil {
+		return err
+	}
+	hint := "change that agent's settings instead (with the compose file, see docs/docker.md), " +
+		"or stop it first"
+	if in.service.IsInstalled() {
+		hint = "run only one agent: remove this service with `twok service remove agent`, " +
+			"or remove the other agent"
+	}
+	return ui.Hint(fmt.Errorf("%w: the etcd of %s already has an agent, "+
+		"which is not the service %s", ErrOccupied, in.dataDir, in.Name), hint)
 }
 
 // checkHealthPortIsFree refuses if another process listens on the service's health port.
@@ -60,15 +78,64 @@ func (in *installation) checkHealthPortIsFree(ctx context.Context) error {
 	if listen == "" {
 		return nil
 	}
-	if running, err := in.isRunning(ctx); running || err != nil {
-		return err
-	}
-	conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "tcp", dialable(listen))
-	if err != nil {
+	port, inUse := acceptingPort(ctx, listen)
+	if !inUse {
 		return ctx.Err()
 	}
-	inUse := fmt.Errorf("nothing was installed: %s is in use by a process that is not the service %s",
-		listen, in.Name)
-	return ui.Hint(errors.Join(inUse, conn.Close()), "`ss -ltnp` shows that process. If it is a twok "+
+	own, err := in.mainPIDs(ctx)
+	if err != nil {
+		return err
+	}
+	sockets, err := listeningSockets(port)
+	if err != nil || len(sockets) == 0 {
+		return err
+	}
+	for _, pid := range own {
+		if hasDescriptor(pid, sockets) {
+			return nil
+		}
+	}
+	return ui.Hint(fmt.Errorf("%w: %s is in use by a process that is not the service %s",
+		ErrOccupied, listen, in.Name), "`ss -ltnp` shows that process. If it is a twok "+
 		in.service.Name+", keep it or stop it first; otherwise set --health-listen to a free port")
+}
+
+// acceptingPort says whether an address accepts connections, and returns its port.
+func acceptingPort(ctx context.Context, listen string) (port int, accepts bool) {
+	conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "tcp", dialable(listen))
+	if err != nil {
+		return 0, false
+	}
+	defer conn.Close()
+	return conn.RemoteAddr().(*net.TCPAddr).Port, true
+}
+
+// listeningSockets returns what a descriptor links to, for each socket that listens on a port.
+func listeningSockets(port int) (links []string, err error) {
+	const listening = 0x0A // the state in /proc/net/tcp
+	proc, err := procfs.NewDefaultFS()
+	if err != nil {
+		return nil, err
+	}
+	for _, read := range []func() (procfs.NetTCP, error){proc.NetTCP, proc.NetTCP6} {
+		table, err := read()
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a kernel may have no IPv6
+			return nil, err
+		}
+		for _, s := range table {
+			if s.St == listening && s.LocalPort == uint64(port) {
+				links = append(links, fmt.Sprintf("socket:[%d]", s.Inode))
+			}
+		}
+	}
+	return links, nil
+}
+
+func hasDescriptor(pid int, links []string) bool {
+	p, err := procfs.NewProc(pid)
+	if err != nil {
+		return false // it has exited
+	}
+	open, _ := p.FileDescriptorTargets() // a process that has exited has none
+	return slices.ContainsFunc(open, func(link string) bool { return slices.Contains(links, link) })
 }

@@ -108,6 +108,9 @@ func (in *installer) serviceStep(ctx context.Context, svc install.Service, what 
 			if err == nil || ui.CodeOf(err) != ui.ExitError || ctx.Err() != nil {
 				return err
 			}
+			if errors.Is(err, install.ErrOccupied) {
+				return err
+			}
 			// The installer's hint names --skip-check, which this command does not have.
 			return ui.Hint(errors.New(err.Error()), "fix what the check of the "+svc.Name+
 				" reports above, and run the same command again")
