@@ -50,8 +50,9 @@ func (in *installation) join(ctx context.Context) error {
 	named, parseErr := url.Parse(token.url)
 	mayHaveMoved := parseErr == nil && named.Host != record.Host && !in.isGiven("arbiter")
 	if err != nil && mayHaveMoved {
-		fmt.Fprintf(in.options.Log, "switching from %s to the join token's address, %s\n",
-			record.Host, ui.Printable(named.Host))
+		fmt.Fprintf(in.options.Log,
+			"switching to the join token's address, %s, because the previous one, %s, has failed: %s\n",
+			ui.Printable(named.Host), record.Host, ui.OneLine(err.Error()))
 		record.Host = named.Host
 		in.Settings.Set(setting.Variable("arbiter"), record.String())
 		ca, err = token.fetchCA(ctx, record)

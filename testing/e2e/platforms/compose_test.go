@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"twok/internal/pair/agent"
+	"twok/testing/lab"
 	"twok/testing/lab/network"
 )
 
-// The steps of docker.md for a new arbiter, for a whole pair and for a member that is alone.
+// The steps of docker.md for a new arbiter, at the same address for a whole pair, and at another
+// address for a member that is alone.
 func TestComposeWithNewArbiter(t *testing.T) {
 	with(t, compose, func(w *world) {
 		w.startEtcd()
@@ -17,7 +19,7 @@ func TestComposeWithNewArbiter(t *testing.T) {
 		w.a.Says(unchecked, 1, "already has an agent", "docs/docker.md")
 		w.a.Run("test ! -e /etc/systemd/system/twok-agent.service")
 
-		w.replaceArbiter(w.a)
+		w.replaceArbiter(w.a, w.host(lab.ArbiterSite))
 		w.protected()
 		w.audit()
 
@@ -29,7 +31,7 @@ func TestComposeWithNewArbiter(t *testing.T) {
 		}
 		survivor.other.until("has lost", settled)
 		survivor.Says(survivor.page("docker compose logs"), 0, `"role":"alone"`)
-		w.replaceArbiter(survivor)
+		w.replaceArbiter(survivor, w.ip(lab.ArbiterSite))
 		w.must(w.net.Set())
 		w.protected()
 		w.audit()
@@ -37,14 +39,19 @@ func TestComposeWithNewArbiter(t *testing.T) {
 }
 
 // replaceArbiter gives the third site a new CA, a new token and no record.
-func (w *world) replaceArbiter(first *machine) {
+func (w *world) replaceArbiter(first *machine, host string) {
 	w.third.Run("twok service remove arbiter --purge --yes; " +
 		"rm -rf /etc/twok-arbiter /var/lib/twok-arbiter /var/lib/private/twok-arbiter")
-	w.installArbiter()
-	copying := first.page("from the new arbiter")
-	first.Run(copying)
-	first.other.Run(copying)
+	w.installArbiter(host)
+	// Compose restarts the container only if that changes the setting.
+	move := first.page("from the new arbiter") +
+		"sed -i 's|^TWOK_ARBITER=.*|TWOK_ARBITER=" + w.access.url + "|' .env; docker compose up --detach"
+	first.Run(move)
 	first.Says(first.page("--rebind"), 0, "automatically")
+	if isAlone(first.until("has a leader", func(st agent.Status) bool { return st.Phase().HasLeader() })) {
+		first.until("has read the record", func(st agent.Status) bool { return st.Reason == "alone" })
+	}
+	first.other.Run(move)
 }
 
 // Without this refusal, the other process would answer the installer's wait for the new unit.
@@ -54,7 +61,10 @@ func TestHealthPortOfAnotherProcess(t *testing.T) {
 		const servers = " --servers http://127.0.0.1:2379"
 		w.a.Run("systemd-run twok proxy --listen 127.0.0.1:1 --health-listen 127.0.0.1:2" + servers)
 		w.a.Eventually("curl -sf 127.0.0.1:2/readyz")
-		w.a.Says("twok service install proxy --health-listen 127.0.0.1:2"+servers, 1,
-			"127.0.0.1:2 is in use")
+		const install = "twok service install proxy" + servers + " --health-listen "
+		w.a.Says(install+"127.0.0.1:2 --skip-check", 1, "127.0.0.1:2 is in use")
+		w.a.Says(install+"127.0.0.1:3", 0)
+		w.a.Says(install+":3", 0) // the service's own port
+		w.a.Says(install+"127.0.0.1:2", 1, "127.0.0.1:2 is in use")
 	})
 }

@@ -34,12 +34,12 @@ func (w *world) startStore() {
 		w.startAPIServer()
 	default:
 		w.third = w.boot(lab.ArbiterSite)
-		w.installArbiter()
+		w.installArbiter(w.host(lab.ArbiterSite))
 	}
 }
 
-func (w *world) installArbiter() {
-	third, host := w.third, w.host(lab.ArbiterSite)
+func (w *world) installArbiter(host string) {
+	third := w.third
 	words := strings.Fields(third.Run("twok service install arbiter --host " + strings.Trim(host, "[]")))
 	w.access = storeAccess{url: "https://" + host + ":7379/my-pair", joinToken: words[len(words)-1]}
 	for _, m := range w.members() {
