@@ -85,8 +85,12 @@ func (c *cluster) protectApplications() {
 	}
 	c.a.Says("twok kubeadm install --fence-command '/usr/local/sbin/fence-node --off'", 2, "takes no arguments")
 	c.protected()
-	c.a.Says("twok kubeadm check", 0, "CoreDNS is on more than one node", "fencing would leave these pods down",
-		"until it has moved: Deployment probe/single")
+	single := "until it has moved: Deployment probe/single"
+	if c.w != nil {
+		single = "would not move soon: Deployment probe/single on w (it is on a worker"
+	}
+	c.a.Says("twok kubeadm check", 0, "CoreDNS is on more than one node",
+		"fencing would leave these pods down", single)
 }
 
 // acts has what the watchers have done about a node since then.
