@@ -287,7 +287,9 @@ func evaluateEndpoints(f *facts.Facts) check.Result {
 			", so the change was rolled back",
 			"see journalctl -u twok-kubeadm; "+facts.InstallCommand+" tries again")
 	case f.State.Endpoints == facts.EndpointsPublishing:
-		if what := facts.FlagWaitsFor(f.Cluster, f.Node.Name); what != "" && f.APIErr == nil {
+		// During the restart, this node's own slice is not ready.
+		what := facts.FlagWaitsFor(f.Cluster, f.Node.Name)
+		if what != "" && f.APIErr == nil && !hasFlag {
 			return failed("zone routing is off: the apiserver's restart is waiting for "+what,
 				"wait; run "+facts.InstallCommand+" --endpoints on each node that lacks it")
 		}

@@ -33,6 +33,10 @@ func TestChecks(t *testing.T) {
 		{"etcd", "not armed", func(f *facts.Facts) { f.Agent.Problem = "not armed" }},
 		{"endpoints", "is missing", func(f *facts.Facts) { f.Node.APIServer.Command = nil }},
 		{"endpoints", "no publisher", func(f *facts.Facts) { f.Publisher = facts.Service{} }},
+		{"endpoints", "until the apiserver has restarted", func(f *facts.Facts) {
+			f.State.Endpoints = facts.EndpointsPublishing
+			f.Cluster.Nodes[0].SliceReady = false
+		}},
 		{"nodes", "not installed on w", func(f *facts.Facts) { f.Cluster.Nodes[2].HasProxy = false }},
 		{"nodes", "not ready: b:6443", func(f *facts.Facts) { f.OtherServersDown = []string{"b:6443"} }},
 		{"nodes", "b (kubelet)", func(f *facts.Facts) { f.Cluster.Nodes[1].Report.Failed = []string{"kubelet"} }},
