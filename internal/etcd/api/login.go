@@ -44,6 +44,7 @@ type Login struct {
 	// Each member has a session of its own, because one that is cut off does not know the tokens
 	// that others have issued since.
 	sessions []*session
+	late     *attempt // the last login that has outlasted a call's deadline
 }
 
 type session struct {
@@ -108,7 +109,33 @@ func (l *Login) replace(ctx context.Context, s *session, refused string,
 	case <-a.done:
 		return a.token, a.err
 	case <-ctx.Done():
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			l.mu.Lock()
+			l.late = a
+			l.mu.Unlock()
+		}
 		return "", fmt.Errorf("log in as %s: %w", l.User, ctx.Err())
+	}
+}
+
+// AwaitLate waits for a login that has outlasted a call's deadline. It returns true if there was
+// one and it has succeeded, so that the call is worth repeating. l may be nil.
+func (l *Login) AwaitLate(ctx context.Context) bool {
+	if l == nil {
+		return false
+	}
+	l.mu.Lock()
+	a := l.late
+	l.late = nil
+	l.mu.Unlock()
+	if a == nil {
+		return false
+	}
+	select {
+	case <-a.done:
+		return a.err == nil
+	case <-ctx.Done():
+		return false
 	}
 }
 

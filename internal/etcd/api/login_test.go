@@ -107,6 +107,29 @@ func TestOneLoginServesAllCalls(t *testing.T) {
 	}
 }
 
+func TestLoginThatOutlastsItsCall(t *testing.T) {
+	n := lab.NewNode(t, "3.7")
+	startWithAuth(t, n, 0)
+	for password, want := range map[string]bool{"secret": true, "wrong": false} {
+		release := make(chan struct{})
+		login := &Login{User: "root", Password: func() (string, error) {
+			<-release
+			return password, nil
+		}}
+		client := dialFor(t, &Dialer{Login: login}, n)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		_, err := client.Get(ctx, "k")
+		cancel()
+		close(release)
+		if !errors.Is(err, context.DeadlineExceeded) {
+			t.Fatalf("%s: %v", password, err)
+		}
+		if got := login.AwaitLate(lab.Context(t)); got != want || login.AwaitLate(lab.Context(t)) {
+			t.Errorf("%s: got %t, or the same login twice", password, got)
+		}
+	}
+}
+
 // A member whose log is shorter than before lets a call with an old token wait.
 func TestLoginAfterRestore(t *testing.T) {
 	n := lab.NewNode(t, "3.7")

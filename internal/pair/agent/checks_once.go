@@ -83,6 +83,14 @@ func Check(ctx context.Context, cfg Config) (rs []check.Result, err error) {
 
 	var f preflight.Facts
 	a.inspector.Inspect(ctx, &f, true)
+	// A busy etcd may need longer to hash the password than a call may take. A running agent repeats
+	// its checks anyway. There is one login at each member.
+	for range 2 {
+		if !a.cfg().Dialer.Login.AwaitLate(ctx) {
+			break
+		}
+		a.inspector.Inspect(ctx, &f, true)
+	}
 	a.cfg().Progress("the arbiter, by probing its store, which takes as long as sixty requests")
 	a.inspectArbiter(ctx, &f)
 	f.Now = time.Now() // the probe of a distant store is long, and the record may be written meanwhile
