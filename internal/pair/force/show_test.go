@@ -32,7 +32,7 @@ func TestShowDoesNotUnderstateTheLoss(t *testing.T) {
 		want string
 	}{
 		"a log that ends before the fork":  {lone(), "the loss may begin at index 41;"},
-		"a mark of a record written since": {resumed, "at least 30 entries up to index 70, and whatever"},
+		"a mark of a record written since": {resumed, "at least 30 entries up to index 70, and any later"},
 	} {
 		var out strings.Builder
 		shown := Case{Record: c.rec, Member: arbiter.Member{ID: idB}, End: arbiter.Position{Index: 40}}
