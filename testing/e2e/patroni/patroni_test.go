@@ -127,7 +127,9 @@ func (s *sites) synchronous(primary *lab.Machine) {
 		{"the same with the page's settings", lab.ManualCommands(s, "patroni.md", "wal_sender_timeout") + "sleep 12"},
 	} {
 		primary.Run(c.command)
-		primary.Eventually(`psql -h /tmp -U postgres -Atc "select sync_state from pg_stat_replication" | grep -x sync`)
+		// PostgreSQL knows the synchronous standby before etcd does. As the page says, Patroni
+		// before 4.0.6 never drops one that it loses in between, with or without twok.
+		primary.Eventually("patronictl -c /etc/patroni/config.yml list | grep 'Sync Standby'")
 		began := time.Now()
 		s.must(s.net.Set(network.Both("a", "b", network.All)...))
 		s.awaitCommit(c.name, primary)
