@@ -79,6 +79,16 @@ func TestChecksInTheLog(t *testing.T) {
 	expect("a new member")
 	pass(map[string]check.State{"locks": check.Refused})
 	expect("still new", "info locks refused")
+	unchecked := func() {
+		pass(map[string]check.State{"locks": check.Refused, "rejoin": check.NotChecked})
+	}
+	ins.agent = agentIn(failover.Leaderless)
+	unchecked()
+	unchecked()
+	expect("not checked without a leader")
+	ins.agent = agentIn(failover.Leading)
+	unchecked()
+	expect("not checked with a leader", "info rejoin not-checked")
 }
 
 // What a running agent's probe and its question about circles found is what its checks evaluate.
