@@ -355,7 +355,7 @@ test-network:
 	else TWOK_SAFETY=1 go test -count=1 ./testing/lab/network ./testing/lab/cluster ./testing/lab/disk; fi
 
 # exec, so that a signal reaches the program and not make's shell.
-test-safety: bin/twok bin/scenario test-network ## faults on real pairs in network namespaces, checked for lost writes; a quarter of an hour, as root (testing/chaos/README.md)
+test-safety: bin/twok bin/scenario test-network ## faults on real pairs in network namespaces, checked for lost writes; 35 minutes, as root (testing/chaos/README.md)
 	@exec bin/scenario --twok bin/twok $(SAFETY)
 
 .PHONY: test-safety-live
