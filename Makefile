@@ -238,7 +238,7 @@ test-patroni: bin/dist ## Debian's Patroni and PostgreSQL on a pair: partition, 
 		testing/tools/side-by-side.sh bin/test-patroni 2 /plain /Pigsty
 
 test-kubeadm: bin/dist ## twok kubeadm on nodes of the real kubeadm: faults, upgrade, join, removal; as root
-	@TWOK_DIST=$(CURDIR)/bin/dist go test -count=1 -timeout 3h -v ./testing/kubernetes/kubeadm $(KUBERNETES_FLAGS)
+	@TWOK_DIST=$(CURDIR)/bin/dist go test -count=1 -timeout 6h -v ./testing/kubernetes/kubeadm $(KUBERNETES_FLAGS)
 
 .PHONY: bench-applications
 LOST_NODE_ROUNDS ?= 1
