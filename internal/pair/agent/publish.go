@@ -59,6 +59,7 @@ func (a *Agent) nextStatus(s *failover.State, p etcdprocess.Process, now time.Ti
 	cfg := a.cfg()
 	st := startingStatus(daemon.Off) // in that mode, what the core knows gets stale
 	if cfg.Mode != daemon.Off {
+		s = withNewerRecord(s, a.stateFile.GenerationsSeen())
 		st = statusOf(s, p)
 		st.Mode = string(cfg.Mode)
 		st.ArbiterName = cfg.ArbiterName
@@ -77,6 +78,18 @@ func (a *Agent) nextStatus(s *failover.State, p etcdprocess.Process, now time.Ti
 	st.EitherFirst = preflight.EitherFirst(cfg.ClaimAfter, cfg.Election)
 	st.Takeover = failover.Takeover{Live: cfg.Live}.Way()
 	return st
+}
+
+// withNewerRecord is the state to show if the agent has seen these generations. The core gets a new
+// generation only when that is on disk (P17). So beside a disk that hangs, and an etcd that still
+// calls itself the leader, it takes the pair for whole after the other member has taken over.
+func withNewerRecord(s *failover.State, seen map[string]uint64) *failover.State {
+	if !s.Whole() || seen[s.Rec.ID] <= s.Rec.Generation {
+		return s
+	}
+	behind := *s
+	behind.Why = failover.RecordUnread
+	return &behind
 }
 
 // slowAfter keeps a moment of load out of the status of a pair.
