@@ -59,7 +59,9 @@ func (a *Agent) nextStatus(s *failover.State, p etcdprocess.Process, now time.Ti
 	cfg := a.cfg()
 	st := startingStatus(daemon.Off) // in that mode, what the core knows gets stale
 	if cfg.Mode != daemon.Off {
-		s = withNewerRecord(s, a.stateFile.GenerationsSeen())
+		if a.stateFile.Hangs(now, slowWrite) != nil {
+			s = withNewerRecord(s, a.stateFile.GenerationsSeen())
+		}
 		st = statusOf(s, p)
 		st.Mode = string(cfg.Mode)
 		st.ArbiterName = cfg.ArbiterName
@@ -80,11 +82,14 @@ func (a *Agent) nextStatus(s *failover.State, p etcdprocess.Process, now time.Ti
 	return st
 }
 
-// withNewerRecord is the state to show if the agent has seen these generations. The core gets a new
-// generation only when that is on disk (P17). So beside a disk that hangs, and an etcd that still
-// calls itself the leader, it takes the pair for whole after the other member has taken over.
+// slowWrite is longer than a sound disk needs to write the state file.
+const slowWrite = time.Second
+
+// withNewerRecord returns the state to show while a write of the state file is slow. A read of the
+// record reaches the core only after that write has returned. Until then, the core may report a
+// whole pair although the generations that were seen show that the other member has taken over.
 func withNewerRecord(s *failover.State, seen map[string]uint64) *failover.State {
-	if !s.Whole() || seen[s.Rec.ID] <= s.Rec.Generation {
+	if !s.Whole() || seen[s.Rec.ID] <= max(s.Rec.Generation, s.HighestGeneration) {
 		return s
 	}
 	behind := *s

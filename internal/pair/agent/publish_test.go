@@ -44,22 +44,22 @@ func TestDrainedWithoutSurvivor(t *testing.T) {
 // The agent has read the other member's claim, and the core waits until that is on disk.
 func TestStatusBehindTheRecord(t *testing.T) {
 	for _, c := range []struct {
-		name string
-		why  failover.Reason
-		seen map[string]uint64
-		want failover.Reason
+		name    string
+		highest uint64
+		seen    map[string]uint64
+		want    failover.Reason
 	}{
-		{"the core has the newest", failover.None, map[string]uint64{"pair": 4}, failover.None},
-		{"another record was newer", failover.None, map[string]uint64{"old": 9}, failover.None},
-		{"a claim was read", failover.None, map[string]uint64{"pair": 5}, failover.RecordUnread},
-		{"the store has gone back", failover.RecordOld, map[string]uint64{"pair": 5}, failover.RecordOld},
+		{"the core has the newest", 4, map[string]uint64{"pair": 4}, failover.None},
+		{"another record was newer", 4, map[string]uint64{"old": 9}, failover.None},
+		{"a claim was read", 4, map[string]uint64{"pair": 5}, failover.RecordUnread},
+		{"the core knows that the store has gone back", 5, map[string]uint64{"pair": 5}, failover.None},
 	} {
 		var s failover.State
-		s.Phase, s.Why = failover.Leading, c.why
+		s.Phase, s.HighestGeneration = failover.Leading, c.highest
 		s.Rec.ID, s.Rec.Generation = "pair", 4
 		shown := withNewerRecord(&s, c.seen)
 		whole := statusOf(shown, etcdprocess.Process{}).Whole
-		if shown.Why != c.want || whole != (c.want == failover.None) || s.Why != c.why {
+		if shown.Why != c.want || whole != (c.want == failover.None) || !s.Whole() {
 			t.Errorf("%s: %s, whole %t, and the core has %s; want %s", c.name, shown.Why, whole, s.Why, c.want)
 		}
 	}

@@ -342,7 +342,7 @@ var waitingForByReason = map[failover.Reason]string{
 	failover.DataUnchecked:  "the data to be read",
 	failover.RecordMissing:  "the record to be created",
 	failover.RecordAbsent:   "a record in the store",
-	failover.RecordUnread:   "the arbiter",
+	failover.RecordUnread:   "the record to be read",
 	failover.EtcdDown:       "etcd",
 	failover.EtcdUnseen:     "etcd's client port to respond",
 	failover.EtcdAuth:       "etcd to accept the agent's credentials",

@@ -119,8 +119,9 @@ const (
 type text struct{ name, remedy string }
 
 var reasonText = [numReasons]text{
-	None:         {"none", ""},
-	RecordUnread: {"record-unread", "wait: the record has not been read yet"},
+	None: {"none", ""},
+	RecordUnread: {"record-unread", "wait: the agent has not yet read the record, or has not yet " +
+		"stored its generation on disk"},
 	RecordUnavailable: {"arbiter-unavailable", "check that the arbiter runs and is reachable from " +
 		"this site; a healthy pair works without it; " + JoinAnew},
 	RecordForbidden: {"arbiter-forbidden", "check the arbiter's credentials and permissions; " +

@@ -158,8 +158,8 @@ func (m *File) SetOwnClaim(o failover.Own) error {
 	})
 }
 
-// GenerationsSeen returns the generations that RecordGeneration has saved. The returned map is
-// never changed.
+// GenerationsSeen returns the generations that RecordGeneration was given, also while their write
+// is still running. The returned map is never changed.
 func (m *File) GenerationsSeen() map[string]uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()

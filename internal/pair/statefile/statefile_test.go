@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -113,5 +114,28 @@ func TestGenerationIsWrittenLater(t *testing.T) {
 	}
 	if before, err := m.RecordGeneration("r", 6); err != nil || before != 7 {
 		t.Errorf("the next agent remembers generation %d, %v, want 7", before, err)
+	}
+}
+
+// The agent's status depends on this while the disk hangs.
+func TestGenerationIsSeenBeforeItIsWritten(t *testing.T) {
+	m, _, err := Load(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.writing.Lock()
+	written := make(chan error)
+	go func() {
+		_, err := m.RecordGeneration("pair", 5)
+		written <- err
+	}()
+	for end := time.Now().Add(time.Minute); m.GenerationsSeen()["pair"] != 5; time.Sleep(time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatal("the generation is not seen while its write waits")
+		}
+	}
+	m.writing.Unlock()
+	if err := <-written; err != nil {
+		t.Fatal(err)
 	}
 }
