@@ -4,8 +4,7 @@
 //
 //	go test -short ./testing/e2e           the whole story, once for each kind of cut
 //	go test ./testing/e2e                  every test, each on one etcd release
-//	TWOK_E2E=full go test -timeout 2h ./testing/e2e
-//	                                       on every release, and a kill at every named step
+//	make test-stories                      on every release, and a kill at every named step
 //	TWOK_E2E_TRACES=DIR go test ./testing/e2e
 //	                                       keeps the agents' traces
 //

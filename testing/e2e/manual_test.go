@@ -122,6 +122,7 @@ func TestOperationsAsPrinted(t *testing.T) {
 	r.at("a", r.block("snapshot save"))
 	r.doubleFailure()
 	r.restore()
+	r.recordLost()
 	for _, b := range r.blocks {
 		if !r.typed[b] {
 			t.Errorf("no test runs\n%s", b)
@@ -157,7 +158,7 @@ func (r *reader) doubleFailure() {
 	survivor, loser := r.aloneByCut()
 	r.put(survivor, "alone")
 	r.Must(r.Site(survivor).Kill())
-	r.at(loser, r.block("arbiter claim"), "NAME", loser)
+	r.at(loser, r.block("--accept-data-loss --member"), "NAME", loser)
 	r.put(loser, "after the claim")
 
 	r.HealLink()
@@ -215,6 +216,21 @@ func (r *reader) restore() {
 	r.Must(r.Site("b").Start())
 	r.armed()
 	r.has("after the restore", true)
+}
+
+func (r *reader) recordLost() {
+	// The agent at a must not take over before the record is gone.
+	r.Must(r.KillArbiter())
+	r.Must(r.Site("b").Kill())
+	r.Must(os.Remove(r.recordFile()))
+	r.Must(r.StartArbiter(r.WaitContext()))
+	r.reason("a", "record-absent")
+	r.at("a", r.block("--record-lost"), "NAME", "a")
+	r.put("a", "after the record was lost")
+	r.Must(r.Site("b").Start())
+	r.armed()
+	r.has("after the restore", true)
+	r.has("after the record was lost", true)
 }
 
 func lastWord(text string) string {

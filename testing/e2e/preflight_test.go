@@ -201,7 +201,7 @@ func TestCheckBeforeAgents(t *testing.T) {
 	p.Must(err)
 	p.refuses("a", map[string]string{"health-listen": "address already in use"}, "--health-listen", l.Addr().String())
 	p.Must(l.Close())
-	p.refuses("a", map[string]string{"timing": "election timeout 2s"}, "--election-timeout", "1s", "--claim-after", "1500ms")
+	p.refuses("a", map[string]string{"timing": "election timeout is 2s"}, "--election-timeout", "1s", "--claim-after", "1500ms")
 	nginx := lab.StartNginx(t)
 	p.refuses("a", map[string]string{"arbiter-probe": "store-untrusted"}, "--arbiter", "http://"+nginx.Addr+"/pair")
 	p.refuses("b", map[string]string{"arbiter-circular": "depends on the pair itself"},

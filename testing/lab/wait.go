@@ -42,16 +42,20 @@ func Eventually(t testing.TB, what string, f func(context.Context) error) {
 }
 
 // Retry is Eventually for programs that are not tests: it calls f until it succeeds or ctx ends.
-// The error begins with what, and wraps f's last error.
+// The error begins with what, and wraps the error of the last attempt that ctx did not cut short.
 func Retry(ctx context.Context, what string, f func(context.Context) error) error {
+	var cause error
 	for {
 		err := f(ctx)
 		if err == nil {
 			return nil
 		}
+		if cause == nil || ctx.Err() == nil {
+			cause = err
+		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%s: %w: %w", what, ctx.Err(), err)
+			return fmt.Errorf("%s: %w: %w", what, ctx.Err(), cause)
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
