@@ -224,6 +224,7 @@ func (r *reader) recordLost() {
 	r.Must(r.Site("b").Kill())
 	r.Must(os.Remove(r.recordFile()))
 	r.Must(r.StartArbiter(r.WaitContext()))
+	r.role("a", "leaderless")
 	r.reason("a", "record-absent")
 	r.at("a", r.block("--record-lost"), "NAME", "a")
 	r.put("a", "after the record was lost")

@@ -61,6 +61,9 @@ func TestObserveBesideEnforce(t *testing.T) {
 		dir := t.TempDir()
 		p.set(dir, "mode", "enforce")
 		p.Site("a").AgentFlags("--config-dir", dir)
+		// Once b has claimed, a has nothing that it would do, and on a busy machine b can be first.
+		gate := filepath.Join(p.Config.Dir, "gate")
+		p.failpoints("b", "agent/stop/before=pause:"+gate)
 		p.Must(p.Start(p.WaitContext()))
 		p.WaitForWhole()
 		p.MoveLeader("a") // first, because etcd drops writes while the leader changes
@@ -75,13 +78,14 @@ func TestObserveBesideEnforce(t *testing.T) {
 		record := p.record()
 
 		p.CutLink()
+		lab.Until(p, "a says what it would do", func() bool { return p.logContains("a", "to take over") })
+		p.Must(os.WriteFile(gate, nil, 0o600))
 		p.WaitForWrite("by the site that enforces, without its leader")
 		p.ready("a", false)
 		p.ready("b", true)
 		if code := p.get("a", "/livez"); code != http.StatusOK {
 			t.Errorf("/livez of the member that lost: %d", code)
 		}
-		lab.Until(p, "a says what it would do", func() bool { return p.logContains("a", "to take over") })
 		if pid := p.etcdPID("a"); pid != before[0].pid {
 			t.Errorf("the etcd of a was process %d, is %d", before[0].pid, pid)
 		}
