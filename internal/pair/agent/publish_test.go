@@ -1,11 +1,16 @@
 package agent
 
 import (
+	"context"
+	"sync"
 	"testing"
 	"time"
 
+	"twok/arbiter/arbitertest"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
+	"twok/internal/pair/statefile"
+	"twok/testing/lab"
 )
 
 // A drained member is unprotected while the survivor neither answers nor confirms.
@@ -63,4 +68,44 @@ func TestStatusBehindTheRecord(t *testing.T) {
 			t.Errorf("%s: %s, whole %t, and the core has %s; want %s", c.name, shown.Why, whole, s.Why, c.want)
 		}
 	}
+}
+
+// An ordinary drain also stores a generation before the core gets it, so only a slow write shows.
+func TestStatusWhileAWriteIsSlow(t *testing.T) {
+	record := arbitertest.NewMemory()
+	a, err := New(Config{DataDir: t.TempDir(), ClientURL: "http://127.0.0.1:1", PeerURL: "http://127.0.0.1:1",
+		Etcd: &hungEtcd{}, Arbiter: record.Client()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if a.stateFile, _, err = statefile.Load(a.cfg().DataDir); err != nil {
+		t.Fatal(err)
+	}
+	if err := a.newObservers(); err != nil {
+		t.Fatal(err)
+	}
+	var s failover.State
+	s.Phase, s.Rec.ID, s.Rec.Generation = failover.Leading, "pair", 4
+	if _, err := a.stateFile.RecordGeneration("pair", 5); err != nil {
+		t.Fatal(err)
+	}
+	// To a clock that is ahead, each write that is under way looks slow.
+	whole := func() bool { return a.nextStatus(&s, etcdprocess.Process{}, time.Now().Add(slowWrite)).Whole }
+	if !whole() {
+		t.Error("not whole while nothing is being written")
+	}
+
+	ctx, cancel := context.WithCancel(t.Context())
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	defer cancel()
+	writer.Go(func() {
+		for ctx.Err() == nil {
+			if err := a.stateFile.Save(); err != nil {
+				t.Error(err)
+				return
+			}
+		}
+	})
+	lab.Until(t, "the status is not whole during a slow write", func() bool { return !whole() })
 }
