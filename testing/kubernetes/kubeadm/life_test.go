@@ -2,6 +2,7 @@ package kubeadm
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -100,8 +101,11 @@ func (c *cluster) snapshot() (text string) {
 	const show = ` -o jsonpath='{range .items[*]}{.metadata.name} {.metadata.labels} {.metadata.annotations} ` +
 		`{.data} {.spec.trafficDistribution} {.endpoints[*].addresses}{"\n"}{end}'`
 	return text + c.kubectl("get -n kube-system configmap kube-proxy kubeadm-config"+show) +
-		c.kubectl("get -n default services,endpointslices,nodes"+show)
+		heartbeatCount.ReplaceAllString(c.kubectl("get -n default services,endpointslices,nodes"+show), "")
 }
+
+// heartbeatCount is the part of a node's annotations that grows while its watcher runs.
+var heartbeatCount = regexp.MustCompile(`\\"count\\":\d+`)
 
 func (c *cluster) expectSnapshot(want string) {
 	c.Helper()
