@@ -67,7 +67,7 @@ func TestObserveBesideEnforce(t *testing.T) {
 		p.Must(p.Start(p.WaitContext()))
 		p.WaitForWhole()
 		p.MoveLeader("a") // first, because etcd drops writes while the leader changes
-		p.Write()
+		p.load()
 		p.ready("a", true)
 		p.ready("b", true)
 		before := p.etcdStates()
@@ -75,6 +75,7 @@ func TestObserveBesideEnforce(t *testing.T) {
 		p.set(dir, "mode", "observe")
 		p.reason("a", "mode-observe")
 		p.undisturbed("from enforce to observe", before)
+		p.Write()
 		record := p.record()
 
 		p.CutLink()
