@@ -45,7 +45,11 @@ func TestObserveNamesItself(t *testing.T) {
 	lab.Until(p, "a confirms", func() bool { return p.record().Confirmed.Index != 0 })
 
 	p.HealLink()
-	p.health("b", "would rejoin", func(h lab.Health) bool { return h.Reason == "mode-observe" })
+	p.health("b", "would rejoin", func(h lab.Health) bool {
+		// A heartbeat from before the cut can still arrive. Then the agent would first stop etcd (P16).
+		wouldStop := h.Role == "fenced" && h.Reason == "overridden" && strings.Contains(h.Remedy, "only observes")
+		return h.Reason == "mode-observe" || wouldStop
+	})
 	for _, dir := range dirs {
 		p.set(dir, "mode", "enforce")
 	}

@@ -1,12 +1,15 @@
 package agent
 
 import (
+	"strings"
 	"testing"
+	"time"
 
 	"twok/arbiter"
 	"twok/arbiter/arbitertest"
 	"twok/internal/daemon"
 	etcdapi "twok/internal/etcd/api"
+	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/observe"
 	"twok/internal/pair/statefile"
@@ -39,6 +42,32 @@ func TestObserverRetractsItsYes(t *testing.T) {
 		a.executeInMode(t.Context(), note, s)
 		if _, version, err := store.Read(t.Context()); err != nil || version.Exists() != c.writes {
 			t.Errorf("%+v: the record is at %v, %v", c, version, err)
+		}
+	}
+}
+
+// An agent that only observes keeps the reason of a fence, and says that etcd is not stopped.
+func TestFenceThatWasWithheld(t *testing.T) {
+	for _, c := range []struct {
+		mode             daemon.Mode
+		phase            failover.Phase
+		why              failover.Reason
+		locked, withheld bool
+	}{
+		{daemon.Observe, failover.Fenced, failover.Overridden, false, true},
+		{daemon.Observe, failover.Fenced, failover.StoppedOnLoss, false, true},
+		{daemon.Observe, failover.Fenced, failover.RolledBack, false, true},
+		{daemon.Observe, failover.Fenced, failover.Overridden, true, false},
+		{daemon.Observe, failover.Lost, failover.SurvivorSilent, false, false},
+		{daemon.Enforce, failover.Fenced, failover.Overridden, false, false},
+	} {
+		var s failover.State
+		s.Phase, s.Why, s.Locked = c.phase, c.why, c.locked
+		f := factsOf(&s, etcdprocess.Process{Running: true}, time.Now())
+		f.mode = c.mode
+		v := f.verdict()
+		if v.why != c.why || strings.Contains(v.remedy, "has not stopped") != c.withheld {
+			t.Errorf("%+v: %s: %s", c, v.why, v.remedy)
 		}
 	}
 }

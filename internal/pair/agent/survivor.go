@@ -72,7 +72,10 @@ func (a *Agent) readSurvivorList(ctx context.Context, e *failover.Event) error {
 			return err
 		})
 	}
-	a.requestSearch(e.List, err)
+	// A read that the agent has canceled itself says nothing about the survivor.
+	if !errors.Is(ctx.Err(), context.Canceled) {
+		a.requestSearch(e.List, err)
+	}
 	return setOutcome(e, err)
 }
 

@@ -42,6 +42,7 @@ type statusFacts struct {
 	handOver       bool            // likewise
 	comingBack     bool            // this member has handed over, and was started again
 	heldBack       bool            // see heldBack
+	locked         bool            // the agent holds the locks that keep etcd from running
 	byRehearsal    bool            // why is what the read of this member's data has found (P35)
 
 	etcd      etcdprocess.Process
@@ -64,7 +65,7 @@ type statusFacts struct {
 // factsOf begins the facts with those of the core and of etcd's process.
 func factsOf(s *failover.State, p etcdprocess.Process, now time.Time) statusFacts {
 	f := statusFacts{phase: s.Phase, recordReadable: s.RecStatus == failover.Readable, etcd: p,
-		drainFlag: s.Rec.Drain, handOver: s.Rec.HandOver, heldBack: heldBack(s)}
+		drainFlag: s.Rec.Drain, handOver: s.Rec.HandOver, heldBack: heldBack(s), locked: s.Locked}
 	f.armed, f.why = s.Armed()
 	f.recordLost = s.RecordLost()
 	f.survivorServes = s.List.OK
@@ -98,7 +99,21 @@ var verdicts = []struct {
 	{(*statusFacts).waitsInVain, (*statusFacts).causedByCheck},
 }
 
+// notStopped begins the remedy of a fenced member whose agent only observes, because the remedies
+// of a fence say that etcd is stopped.
+const notStopped = "the agent only observes, so it has not stopped this member's etcd, and any " +
+	"write that this etcd accepts may be lost: set --mode enforce. In that mode: "
+
 func (f *statusFacts) verdict() verdict {
+	v := f.firstVerdict()
+	isWithheld := f.mode == daemon.Observe && f.phase == failover.Fenced && !f.locked
+	if isWithheld && v.why != failover.ModeObserve {
+		v.remedy = notStopped + v.remedy
+	}
+	return v
+}
+
+func (f *statusFacts) firstVerdict() verdict {
 	for _, row := range verdicts {
 		if row.applies(f) {
 			return row.verdict(f)
