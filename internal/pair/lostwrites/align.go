@@ -22,13 +22,12 @@ type boundary struct {
 // made a revision, and whose successors can have made the revisions behind it, is an upper bound
 // for the entry that did; the earliest one is a lower bound. An entry that can have made a revision
 // is assumed to be in the log and not before its beginning.
-//
-// floor is a revision that is surely older than the fork, for a log that begins behind it.
-func (d *dir) align(fork uint64, floor int64) (boundary, error) {
-	b := boundary{lo: floor, hi: d.newest, madeBy: map[int64]uint64{}}
+func (d *dir) align(fork uint64) (boundary, error) {
+	b := boundary{hi: d.newest, madeBy: map[int64]uint64{}}
 	first := d.summary.First.Index
-	if first == 0 || first > d.applied {
-		return b, nil // the log has nothing of what was applied
+	if first == 0 || first > d.applied { // the log has nothing of what was applied
+		b.lo = d.lowestBefore(d.newest, d.applied+1-fork)
+		return b, nil
 	}
 	latest := map[int64]uint64{}
 	base := d.newest // base will be the revision before the log's first entry
@@ -50,8 +49,10 @@ func (d *dir) align(fork uint64, floor int64) (boundary, error) {
 		latest[base] = at
 		at--
 	}
-	if first <= fork {
-		b.lo = max(b.lo, base)
+	if first > fork {
+		b.lo = d.lowestBefore(base, first-fork)
+	} else {
+		b.lo = base
 		for rev := d.bumps.After(b.lo); latest[rev] > 0 && latest[rev] < fork; rev = d.bumps.After(rev) {
 			b.lo = rev
 		}
@@ -75,6 +76,15 @@ func (d *dir) align(fork uint64, floor int64) (boundary, error) {
 	}
 	b.hi = max(b.hi, b.lo)
 	return b, nil
+}
+
+// lowestBefore returns the lowest revision from which that many entries can have led to rev. The
+// pair token is no such bound: a member with older data than the token can be forced to claim.
+func (d *dir) lowestBefore(rev int64, entries uint64) int64 {
+	for ; entries > 0 && rev > 1; entries-- {
+		rev = d.bumps.Before(rev)
+	}
+	return rev
 }
 
 // canHaveMade says whether an entry can have made a revision. The key space at that time is not

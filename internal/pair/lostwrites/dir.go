@@ -33,7 +33,6 @@ type dir struct {
 	newest         int64  // the revision that was current then
 	voters         map[uint64]bool
 	token          failover.Token
-	tokenRevision  int64            // revision of the token, 0: there is none
 	replayedBy     map[int64]uint64 // the entry behind applied that made a revision (see replay)
 	firstUndecoded uint64           // the first entry that replay did not understand, 0: none
 	bumps          bump.History     // of this directory's own history
@@ -149,7 +148,6 @@ func (d *dir) readDatabase() error {
 		}
 		if tok, _, err := pairtoken.Decode(v); err == nil {
 			d.token = tok
-			d.tokenRevision = r.main
 		}
 	}
 	d.newest = max(1, d.compacted)

@@ -31,8 +31,8 @@
 //   - The revision at the fork is known if the fork lies behind consistent_index. Otherwise it is
 //     found by laying the log beside the revisions (align.go). Where identical writes make that
 //     ambiguous, the older revision counts, and the changes between are marked MayPredateFork.
-//   - Where the WAL no longer reaches back to the fork, everything since the pair token, which is
-//     older than the fork, is listed, and what may predate the fork is marked MayPredateFork.
+//   - Where the WAL no longer reaches back to the fork, each entry that is gone is taken to have
+//     made a revision. What may predate the fork is marked MayPredateFork.
 //   - A forced claim makes the revision jump, and compacts (package bump). Its key says from where.
 //     So the directory's own jumps are passed over, and the survivor's bound the fork (bumps.go).
 //   - A compacted database has only the last value of each key, and no deleted key. That is enough

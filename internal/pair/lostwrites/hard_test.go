@@ -172,8 +172,24 @@ func TestCompacted(t *testing.T) {
 	})
 }
 
-// The log was purged beyond the fork, as after days alone: all since the pair token is listed, what
-// may predate the fork is marked, and the survivor tells those apart as the same.
+// The other member was forced with older data, so the pair has written its token after the fork.
+func TestTokenAfterTheFork(t *testing.T) {
+	t.Parallel()
+	p := startPair(t, "3.7")
+	p.split()
+	p.lead("a")
+	c := p.Client("a")
+	first, err := c.Put(p.WaitContext(), "before the token", "lost")
+	p.Must(err)
+	p.token(1)
+	want, _ := p.watch(c, first.Header.Revision)
+	p.flush(c)
+	p.kill("a")
+	same(t, listed(t, p.open(p.atFork())), want)
+}
+
+// The log was purged beyond the fork, as after days alone: all since the fork is listed, what may
+// predate it is marked, and the survivor tells those apart as the same.
 func TestPurged(t *testing.T) {
 	lab.Long(t)
 	t.Parallel()
@@ -181,13 +197,10 @@ func TestPurged(t *testing.T) {
 		t.Parallel()
 		p := startPair(t, minor, "--snapshot-count=20")
 		before(p, p.Client("a"))
-		tokenRevision := p.token(1)
-		shared := map[string]bool{}
-		for i := range 5 {
-			k := fmt.Sprintf("since/%d", i)
-			_, err := p.Client("a").Put(p.WaitContext(), k, "shared")
+		const shared = 20 // more than the entries of a split, which make no revision
+		for i := range shared {
+			_, err := p.Client("a").Put(p.WaitContext(), fmt.Sprintf("shared/since/%d", i), "shared")
 			p.Must(err)
-			shared[k] = true
 		}
 		p.split()
 		p.lead("a")
@@ -200,26 +213,26 @@ func TestPurged(t *testing.T) {
 			_, err := c.Put(p.WaitContext(), fmt.Sprintf("big/%d", i%10), fmt.Sprint(i, big))
 			p.Must(err)
 		}
+		p.token(1) // it does not bound the fork
 		p.kill("a")
 		purge(t, p.wal("a"))
 		l := p.open(p.atFork())
-		if l.First.Index <= l.Fork.Index || l.LowRevision != tokenRevision ||
+		if l.First.Index <= l.Fork.Index || l.LowRevision >= fork || l.LowRevision < fork-shared ||
 			l.HighRevision <= fork {
-			t.Fatalf("first %s, fork %d; revisions %d to %d, token at %d", l.First, l.Fork.Index,
-				l.LowRevision, l.HighRevision, tokenRevision)
+			t.Fatalf("first %s, fork %d at revision %d; revisions %d to %d", l.First, l.Fork.Index,
+				fork, l.LowRevision, l.HighRevision)
 		}
 		n := int64(0)
 		for _, ch := range l.Changes {
 			if ch.Revision > fork {
 				n++
 			}
-			if ch.MayPredateFork != (ch.Revision <= l.HighRevision) || ch.Revision <= tokenRevision {
-				t.Errorf("revision %d: perhaps %t, token at %d, high %d", ch.Revision, ch.MayPredateFork,
-					tokenRevision, l.HighRevision)
+			if ch.MayPredateFork != (ch.Revision <= l.HighRevision) {
+				t.Errorf("revision %d: perhaps %t, high %d", ch.Revision, ch.MayPredateFork, l.HighRevision)
 			}
 		}
-		if n != 150 || len(l.Changes) != 155 {
-			t.Errorf("%d of 150 changes are listed, %d in all", n, len(l.Changes))
+		if n != 151 {
+			t.Errorf("%d of 151 changes are listed, %d in all", n, len(l.Changes))
 		}
 		if notes := strings.Join(l.Notes, "\n"); !strings.Contains(notes, "may predate the fork") ||
 			!strings.Contains(notes, "no longer has the entries") {
@@ -230,7 +243,7 @@ func TestPurged(t *testing.T) {
 			p.Must(l.Compare(p.WaitContext(), p.Client("b")))
 			for _, k := range l.Keys {
 				want := Lost
-				if shared[string(k.Key)] {
+				if strings.HasPrefix(string(k.Key), "shared/") {
 					want = Same
 				}
 				if k.Status != want {

@@ -181,14 +181,8 @@ func (l *Listing) list() error {
 	}
 	b.hi = b.lo
 	if l.Fork.Index <= d.applied {
-		floor := int64(0)
-		if d.token.Present {
-			// Tokens are written by a whole pair (P14), so its revision is older than any claim
-			// behind it.
-			floor = d.tokenRevision
-		}
 		var err error
-		b, err = d.align(l.Fork.Index, floor)
+		b, err = d.align(l.Fork.Index)
 		if err != nil {
 			return err
 		}
