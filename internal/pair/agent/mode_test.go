@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -68,6 +69,11 @@ func TestFenceThatWasWithheld(t *testing.T) {
 		v := f.verdict()
 		if v.why != c.why || strings.Contains(v.remedy, "has not stopped") != c.withheld {
 			t.Errorf("%+v: %s: %s", c, v.why, v.remedy)
+		}
+		f.diskFailure = errors.New("EIO")
+		v = f.verdict()
+		if !strings.HasPrefix(v.remedy, "EIO") || strings.Contains(v.remedy, "has not stopped") != c.withheld {
+			t.Errorf("%+v, with a failing disk: %s", c, v.remedy)
 		}
 	}
 }

@@ -99,16 +99,19 @@ var verdicts = []struct {
 	{(*statusFacts).waitsInVain, (*statusFacts).causedByCheck},
 }
 
-// notStopped begins the remedy of a fenced member whose agent only observes, because the remedies
-// of a fence say that etcd is stopped.
+// notStopped is part of each remedy of a fenced member whose agent only observes.
 const notStopped = "the agent only observes, so it has not stopped this member's etcd, and any " +
-	"write that this etcd accepts may be lost: set --mode enforce. In that mode: "
+	"write that this etcd accepts may be lost: set --mode enforce"
 
 func (f *statusFacts) verdict() verdict {
 	v := f.firstVerdict()
 	isWithheld := f.mode == daemon.Observe && f.phase == failover.Fenced && !f.locked
-	if isWithheld && v.why != failover.ModeObserve {
-		v.remedy = notStopped + v.remedy
+	switch {
+	case !isWithheld || v.why == failover.ModeObserve:
+	case v.why == f.why: // the remedy of a fence says that etcd is stopped
+		v.remedy = notStopped + ". In that mode: " + v.remedy
+	default:
+		v.remedy += "; also, " + notStopped
 	}
 	return v
 }
