@@ -211,7 +211,7 @@ func (l *ledger) lostExactly(dir string, passed ...*ledger) int {
 	held := l.held()
 	code, out, errs := l.run("lost-writes", "--data-dir", dir, "--arbiter", l.Arbiter, "--json",
 		"--endpoints", l.Site("a").ClientURL, "--endpoints", l.Site("b").ClientURL)
-	if code != 0 {
+	if code != 0 || strings.Contains(out, "INCOMPLETE") {
 		l.Fatalf("lost-writes: status %d, %s%s", code, out, errs)
 	}
 	var got lostWrites

@@ -13,7 +13,11 @@ import (
 // readBumps reads where forced claims have made this directory's revisions jump.
 func (d *dir) readBumps() error {
 	at := d.byKey[bump.Key]
-	if len(at) == 0 || d.revs[at[len(at)-1]].tombstone {
+	if len(at) == 0 {
+		return nil
+	}
+	if d.revs[at[len(at)-1]].tombstone {
+		d.bumpsErr = fmt.Errorf("the key %s was deleted", bump.Key)
 		return nil
 	}
 	value, err := d.revs[at[len(at)-1]].value.Bytes()
@@ -37,7 +41,8 @@ func (l *Listing) compactedBeyondFork() bool {
 }
 
 // narrowByBumps lowers HighRevision to where the survivor was before its first bump that this
-// directory lacks. That bump has compacted the history which could show the fork more exactly.
+// directory lacks. That bump has compacted the history which could show the fork more exactly. A
+// bump from below LowRevision shows that the fork is too high, as after a record was replaced.
 func (l *Listing) narrowByBumps(ctx context.Context, c clientv3.KV) error {
 	resp, err := c.Get(ctx, bump.Key)
 	if err != nil {
@@ -52,8 +57,14 @@ func (l *Listing) narrowByBumps(ctx context.Context, c clientv3.KV) error {
 		return nil
 	}
 	for _, b := range theirs {
-		if b.From >= l.LowRevision && !slices.Contains(l.d.bumps, b) {
+		switch {
+		case slices.Contains(l.d.bumps, b):
+		case b.From >= l.LowRevision:
 			l.HighRevision = min(l.HighRevision, b.From)
+		default:
+			l.note("INCOMPLETE: the endpoints show a forced claim at revision %d, so revisions %d to %d "+
+				"are missing from this list; run the command again with --fork %d/%d",
+				b.From, b.From+1, l.LowRevision, b.Index, b.Term)
 		}
 	}
 	return nil

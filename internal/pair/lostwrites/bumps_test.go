@@ -91,6 +91,16 @@ func TestOwnBump(t *testing.T) {
 			if !maps.Equal(got, want) {
 				t.Errorf("listed %v, want %v", got, want)
 			}
+			if notes := strings.Join(l.Notes, "\n"); strings.Contains(notes, "INCOMPLETE") {
+				t.Errorf("notes: %s", notes)
+			}
+
+			// The survivor's bump shows a fork that is too high.
+			l.LowRevision, l.HighRevision = fork+10, fork+10
+			p.Must(l.Compare(p.WaitContext(), p.Client("b")))
+			if notes := strings.Join(l.Notes, "\n"); !strings.Contains(notes, "INCOMPLETE") {
+				t.Errorf("notes: %s", notes)
+			}
 		})
 	}
 }

@@ -189,10 +189,8 @@ func (l *Listing) findDeleted(ctx context.Context, c clientv3.KV) error {
 // predate the fork. A revision that the survivor lacks is beyond the fork, and so are all later
 // ones. A revision that it has proves less, because both sides may have written the same.
 func (l *Listing) narrowFork(ctx context.Context, c clientv3.KV) error {
-	if l.LowRevision == l.HighRevision {
-		return nil
-	}
-	if err := l.narrowByBumps(ctx, c); err != nil {
+	isExact := l.LowRevision == l.HighRevision
+	if err := l.narrowByBumps(ctx, c); err != nil || isExact {
 		return err
 	}
 	var puts []Change
@@ -206,7 +204,8 @@ func (l *Listing) narrowFork(ctx context.Context, c clientv3.KV) error {
 		i := (from + to) / 2
 		shared, err := l.shares(ctx, c, puts[i])
 		if etcdapi.Says(err, rpctypes.ErrCompacted) {
-			break
+			from = i + 1 // it proves nothing, but a later one still can
+			continue
 		}
 		if err != nil {
 			return err

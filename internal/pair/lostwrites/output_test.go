@@ -43,3 +43,26 @@ func TestOutput(t *testing.T) {
 		t.Errorf("%s", &text)
 	}
 }
+
+// A key that may predate the fork is replayed only after a comparison, or on request.
+func TestScriptLeavesWhatMayBeShared(t *testing.T) {
+	for _, c := range []struct {
+		mayPredate, overwrite, written bool
+		status                         Status
+	}{
+		{status: NotCompared, written: true},
+		{status: NotCompared, mayPredate: true},
+		{status: NotCompared, mayPredate: true, overwrite: true, written: true},
+		{status: Lost, mayPredate: true, written: true},
+	} {
+		l := &Listing{LowRevision: 2, HighRevision: 9, Keys: []Key{{Key: []byte("k"), Status: c.status,
+			MayPredateFork: c.mayPredate, Lost: State{Known: true, Exists: true}}}}
+		var script bytes.Buffer
+		if err := l.Script(&script, c.overwrite); err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(script.String(), "\nwrite '") != c.written {
+			t.Errorf("%+v:\n%s", c, &script)
+		}
+	}
+}

@@ -14,8 +14,9 @@ import (
 // Each transaction is guarded: it holds only if the key's mod revision is still the one in the
 // comment above it (or, without Compare, the one at the fork), so nothing that the cluster wrote
 // meanwhile is overwritten; what is refused is reported and counted. Keys that the other history
-// has written since the fork are comments, unless overwrite is set. Leases are granted anew with
-// their old TTL, and expire unless somebody learns the new IDs and keeps them alive.
+// has written since the fork are comments, unless overwrite is set. So are keys that may predate
+// the fork and were not compared. Leases are granted anew with their old TTL, and expire unless
+// somebody learns the new IDs and keeps them alive.
 //
 // The form: etcdctl txn reads its operations from standard input, where a key and a value in double
 // quotes are Go strings. All bytes but letters, digits and harmless punctuation are written as
@@ -113,8 +114,13 @@ finish() {
 
 // replayed says whether the script writes the key.
 func (k *Key) replayed(overwrite bool) bool {
-	return !k.Internal && k.Status != Same && (k.Status != Superseded || overwrite)
+	mayConflict := k.Status == Superseded || k.mayBeShared()
+	return !k.Internal && k.Status != Same && (!mayConflict || overwrite)
 }
+
+// mayBeShared says whether the other history may have had this very value. No guard could then keep
+// the script from bringing back a key that the other history has deleted.
+func (k *Key) mayBeShared() bool { return k.MayPredateFork && k.Status == NotCompared }
 
 func (l *Listing) writeKey(b *bufio.Writer, k *Key, leases map[int64]string, overwrite bool) error {
 	p := func(format string, args ...any) { fmt.Fprintf(b, format+"\n", args...) }
@@ -166,6 +172,9 @@ func (l *Listing) writeKey(b *bufio.Writer, k *Key, leases map[int64]string, ove
 		p("#   twok's own, not replayed")
 	case k.Status == Same:
 		p("#   nothing to do")
+	case !k.replayed(overwrite) && k.mayBeShared():
+		p("#   it may not be lost: list again with --endpoints, or uncomment the next line")
+		p("#%s", line)
 	case !k.replayed(overwrite):
 		p("#   to overwrite it, uncomment the next line")
 		p("#%s", line)
