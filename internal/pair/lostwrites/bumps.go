@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"slices"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	etcdapi "twok/internal/etcd/api"
 	"twok/internal/pair/bump"
 )
 
@@ -45,6 +47,10 @@ func (l *Listing) compactedBeyondFork() bool {
 // bump from below LowRevision shows that the fork is too high, as after a record was replaced.
 func (l *Listing) narrowByBumps(ctx context.Context, c clientv3.KV) error {
 	resp, err := c.Get(ctx, bump.Key)
+	if etcdapi.Says(err, rpctypes.ErrPermissionDenied) {
+		l.note("this user may not read %s, so the fork was not checked against forced claims", bump.Key)
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("key %q: %w", bump.Key, err)
 	}
@@ -56,16 +62,19 @@ func (l *Listing) narrowByBumps(ctx context.Context, c clientv3.KV) error {
 		l.note("the endpoints do not show the revision of their forced claim: %v", err)
 		return nil
 	}
-	for _, b := range theirs {
-		switch {
-		case slices.Contains(l.d.bumps, b):
-		case b.From >= l.LowRevision:
-			l.HighRevision = min(l.HighRevision, b.From)
-		default:
-			l.note("INCOMPLETE: the endpoints show a forced claim at revision %d, so revisions %d to %d "+
-				"are missing from this list; run the command again with --fork %d/%d",
-				b.From, b.From+1, l.LowRevision, b.Index, b.Term)
-		}
+	i := slices.IndexFunc(theirs, func(b bump.Bump) bool { return !slices.Contains(l.d.bumps, b) })
+	if i < 0 || l.d.bumpsErr != nil { // without its own bumps, a shared one would look like theirs
+		return nil
 	}
+	b := theirs[i]
+	if b.From >= l.LowRevision {
+		l.HighRevision = min(l.HighRevision, b.From)
+		return nil
+	}
+	// b.Index is the last entry of the append. If that had several, the next run goes one lower.
+	lower := min(b.Index, l.Fork.Index-1)
+	l.note("INCOMPLETE: the endpoints show a forced claim at revision %d, so revisions %d to %d "+
+		"are missing from this list; run the command again with --fork %d/%d",
+		b.From, b.From+1, l.LowRevision, lower, b.Term)
 	return nil
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
 	"twok/internal/pair/bump"
@@ -98,9 +100,29 @@ func TestOwnBump(t *testing.T) {
 			// The survivor's bump shows a fork that is too high.
 			l.LowRevision, l.HighRevision = fork+10, fork+10
 			p.Must(l.Compare(p.WaitContext(), p.Client("b")))
-			if notes := strings.Join(l.Notes, "\n"); !strings.Contains(notes, "INCOMPLETE") {
+			if notes := strings.Join(l.Notes, "\n"); strings.Count(notes, "INCOMPLETE") != 1 {
 				t.Errorf("notes: %s", notes)
+			}
+
+			// Neither a user who may not read the bumps, nor a directory without its own, is told so.
+			l.Notes = nil
+			p.Must(l.narrowByBumps(p.WaitContext(), withoutBumps{p.Client("b")}))
+			l.d.bumps, l.d.bumpsErr = nil, errors.New("deleted")
+			p.Must(l.Compare(p.WaitContext(), p.Client("b")))
+			if len(l.Notes) != 1 || !strings.Contains(l.Notes[0], "may not read") {
+				t.Errorf("notes: %q", l.Notes)
 			}
 		})
 	}
+}
+
+// withoutBumps is the client of a user who may read every key but that of the bumps.
+type withoutBumps struct{ clientv3.KV }
+
+func (c withoutBumps) Get(ctx context.Context, key string,
+	opts ...clientv3.OpOption) (*clientv3.GetResponse, error) {
+	if key == bump.Key {
+		return nil, rpctypes.ErrPermissionDenied
+	}
+	return c.KV.Get(ctx, key, opts...)
 }
