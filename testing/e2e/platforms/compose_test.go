@@ -59,12 +59,12 @@ func TestHealthPortOfAnotherProcess(t *testing.T) {
 	with(t, plain, func(w *world) {
 		w.startEtcd()
 		const servers = " --servers http://127.0.0.1:2379"
-		w.a.Run("systemd-run twok proxy --listen 127.0.0.1:1 --health-listen 127.0.0.1:2" + servers)
-		w.a.Eventually("curl -sf 127.0.0.1:2/readyz")
+		w.a.Run("systemd-run twok proxy --listen 127.0.0.1:7001 --health-listen 127.0.0.1:7002" + servers)
+		w.a.Eventually("curl -sf 127.0.0.1:7002/readyz")
 		const install = "twok service install proxy" + servers + " --health-listen "
-		w.a.Says(install+"127.0.0.1:2 --skip-check", 1, "127.0.0.1:2 is in use")
-		w.a.Says(install+"127.0.0.1:3", 0)
-		w.a.Says(install+":3", 0) // the service's own port
-		w.a.Says(install+"127.0.0.1:2", 1, "127.0.0.1:2 is in use")
+		w.a.Says(install+"127.0.0.1:7002 --skip-check", 1, "127.0.0.1:7002 is in use")
+		w.a.Says(install+"127.0.0.1:7003", 0)
+		w.a.Says(install+":7003", 0) // the service's own port
+		w.a.Says(install+"127.0.0.1:7002", 1, "127.0.0.1:7002 is in use")
 	})
 }
