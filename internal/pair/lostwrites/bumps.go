@@ -62,8 +62,11 @@ func (l *Listing) narrowByBumps(ctx context.Context, c clientv3.KV) error {
 		l.note("the endpoints do not show the revision of their forced claim: %v", err)
 		return nil
 	}
-	i := slices.IndexFunc(theirs, func(b bump.Bump) bool { return !slices.Contains(l.d.bumps, b) })
-	if i < 0 || l.d.bumpsErr != nil { // without its own bumps, a shared one would look like theirs
+	i := slices.IndexFunc(theirs, func(b bump.Bump) bool {
+		mayBeShared := l.d.bumpsErr != nil && b.From < l.LowRevision // the directory's are not known
+		return !mayBeShared && !slices.Contains(l.d.bumps, b)
+	})
+	if i < 0 {
 		return nil
 	}
 	b := theirs[i]

@@ -112,6 +112,11 @@ func TestOwnBump(t *testing.T) {
 			if len(l.Notes) != 1 || !strings.Contains(l.Notes[0], "may not read") {
 				t.Errorf("notes: %q", l.Notes)
 			}
+			l.LowRevision = fork
+			p.Must(l.narrowByBumps(p.WaitContext(), p.Client("b")))
+			if l.HighRevision >= fork+10 {
+				t.Errorf("without the directory's bumps, the survivor's leaves the fork at %d", l.HighRevision)
+			}
 		})
 	}
 }

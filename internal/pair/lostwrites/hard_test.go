@@ -231,7 +231,7 @@ func TestPurged(t *testing.T) {
 				t.Errorf("revision %d: perhaps %t, high %d", ch.Revision, ch.MayPredateFork, l.HighRevision)
 			}
 		}
-		if n != 151 {
+		if n != 151 || int64(len(l.Changes)) != n+fork-l.LowRevision {
 			t.Errorf("%d of 151 changes are listed, %d in all", n, len(l.Changes))
 		}
 		if notes := strings.Join(l.Notes, "\n"); !strings.Contains(notes, "may predate the fork") ||

@@ -61,7 +61,8 @@ func TestScriptLeavesWhatMayBeShared(t *testing.T) {
 		if err := l.Script(&script, c.overwrite); err != nil {
 			t.Fatal(err)
 		}
-		if strings.Contains(script.String(), "\nwrite '") != c.written {
+		warns := strings.Contains(script.String(), "\necho 'keys that may predate")
+		if strings.Contains(script.String(), "\nwrite '") != c.written || warns == c.written {
 			t.Errorf("%+v:\n%s", c, &script)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -71,6 +72,10 @@ func (l *Listing) Script(w io.Writer, overwrite bool) error {
 		if e.Kind == "auth" {
 			p("# NOT REPLAYED: entry %d, auth, %s", e.Index, oneLine(e.Detail))
 		}
+	}
+	isLeftOut := func(k Key) bool { return !k.Internal && k.mayBeShared() && !overwrite }
+	if slices.ContainsFunc(l.Keys, isLeftOut) {
+		p("echo 'keys that may predate the fork were not written: list again with --endpoints' >&2")
 	}
 	p("finish")
 	return b.Flush()
@@ -173,7 +178,7 @@ func (l *Listing) writeKey(b *bufio.Writer, k *Key, leases map[int64]string, ove
 	case k.Status == Same:
 		p("#   nothing to do")
 	case !k.replayed(overwrite) && k.mayBeShared():
-		p("#   it may not be lost: list again with --endpoints, or uncomment the next line")
+		p("#   to find out whether it is lost, list again with --endpoints; or uncomment the next line")
 		p("#%s", line)
 	case !k.replayed(overwrite):
 		p("#   to overwrite it, uncomment the next line")

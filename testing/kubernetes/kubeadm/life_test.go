@@ -104,7 +104,7 @@ func (c *cluster) snapshot() (text string) {
 		heartbeatCount.ReplaceAllString(c.kubectl("get -n default services,endpointslices,nodes"+show), "")
 }
 
-// heartbeatCount is the part of a node's annotations that grows while its watcher runs.
+// heartbeatCount is the part of a node's annotations that grows whenever the node is suspected.
 var heartbeatCount = regexp.MustCompile(`\\"count\\":\d+`)
 
 func (c *cluster) expectSnapshot(want string) {
