@@ -94,22 +94,15 @@ func (d *dir) forkAt(p walsurgery.Position, source string) (Fork, error) {
 	if t, ok := d.log.Term(p.Index); ok && t == p.Term {
 		return Fork{}, fmt.Errorf("fork %s: %w", p, ErrSameHistory)
 	}
-	return Fork{Index: min(p.Index, d.firstOwnAppend()), Other: p, Source: source}, nil
+	return Fork{Index: min(p.Index, d.firstOwnAppend(p.Index)), Other: p, Source: source}, nil
 }
 
 // firstOwnAppend is the first entry of this member's own appends (P8) since the pair was last
-// whole, as the token says, or MaxUint64. The other side lacks that entry unless it was
+// whole below the other side's fork, or MaxUint64. The other side lacks that entry unless it was
 // rejoining, because otherwise the pair would have been whole again. An append begins its term with
 // a change of the members; an elected leader begins its term with an empty entry.
-func (d *dir) firstOwnAppend() uint64 {
-	since := uint64(0)
-	if d.token.Present {
-		for e := range d.log.From(0) {
-			if e.Kind == walsurgery.KindNormal && writesToken(e.Data, d.token) {
-				since = e.Index
-			}
-		}
-	}
+func (d *dir) firstOwnAppend(fork uint64) uint64 {
+	since := d.lastWhole(fork)
 	for e := range d.log.Changes() {
 		if e.Index <= since || e.Kind != walsurgery.KindConfChange {
 			continue
@@ -121,21 +114,44 @@ func (d *dir) firstOwnAppend() uint64 {
 	return math.MaxUint64
 }
 
-func writesToken(data []byte, tok failover.Token) bool {
-	if !bytes.Contains(data, []byte(pairtoken.Key)) {
-		return false
-	}
-	r, err := member.DecodeRequest(data)
-	if err != nil {
-		return false
-	}
-	for _, p := range writesOf(r).puts {
-		if string(p.Key) == pairtoken.Key {
-			t, _, err := pairtoken.Decode(p.Value)
-			return err == nil && t.RecordID == tok.RecordID && t.Generation == tok.Generation
+// lastWhole is the last entry below the other side's fork that writes a pair token, or 0. A token
+// above the fork says nothing about the other side, whose disk may have been rolled back since. A
+// token that is newer than the database's does not count either, because it may be uncommitted.
+func (d *dir) lastWhole(fork uint64) uint64 {
+	var lastBelow, whole uint64
+	for e := range d.log.From(0) {
+		written := writtenToken(e)
+		if !written.Present {
+			continue
+		}
+		if e.Index < fork {
+			lastBelow = e.Index
+		}
+		if written.RecordID == d.token.RecordID && written.Generation == d.token.Generation {
+			whole = lastBelow
 		}
 	}
-	return false
+	return whole
+}
+
+// writtenToken is the pair token that an entry writes, or the zero value.
+func writtenToken(e walsurgery.Entry) failover.Token {
+	if e.Kind != walsurgery.KindNormal || !bytes.Contains(e.Data, []byte(pairtoken.Key)) {
+		return failover.Token{}
+	}
+	r, err := member.DecodeRequest(e.Data)
+	if err != nil {
+		return failover.Token{}
+	}
+	for _, p := range writesOf(r).puts {
+		if string(p.Key) != pairtoken.Key {
+			continue
+		}
+		if t, _, err := pairtoken.Decode(p.Value); err == nil {
+			return t
+		}
+	}
+	return failover.Token{}
 }
 
 // forkOfRecord takes the first fork of all claims that this directory's history does not have. A
@@ -151,7 +167,7 @@ func (d *dir) forkOfRecord(rec arbiter.Record) (Fork, error) {
 			rec.ClusterID, d.summary.ClusterID, ErrOtherCluster)
 	}
 	if d.token.Present && d.token.RecordID != rec.ID {
-		own := min(d.firstOwnAppend(), d.firstTermAlone())
+		own := min(d.firstOwnAppend(math.MaxUint64), d.firstTermAlone())
 		if own != math.MaxUint64 && failover.Supersedes(&rec, d.token, d.summary.MemberID) {
 			return Fork{Index: own, Source: "this member's takeover, before the record was replaced"}, nil
 		}
@@ -186,6 +202,7 @@ func (d *dir) forkOfRecord(rec arbiter.Record) (Fork, error) {
 		return Fork{}, fmt.Errorf("the record no longer has the claims before generation %d: %w",
 			rec.History[0].First, ErrForkUnknown)
 	}
+	own = min(own, d.firstOwnAppend(first.Fork.Index))
 	f := Fork{Index: min(first.Fork.Index, own), Other: walsurgery.Position(first.Fork),
 		Source: fmt.Sprintf("the record's history, generation %d", first.First)}
 	// The other log's end when it was claimed with: the same entry here means that all below is the
@@ -201,9 +218,23 @@ func (d *dir) forkOfRecord(rec arbiter.Record) (Fork, error) {
 			f.Index = d.firstDifferent(end)
 			before, ok := d.log.Term(f.Index - 1)
 			f.Exact = ok && before == end.Term // one leader wrote both (Raft, log matching)
+		default:
+			f.Index = min(f.Index, firstClaimAbove(end, rec.History[:n]))
 		}
 	}
 	return f, nil
+}
+
+// firstClaimAbove is the lowest fork of the claims whose term is above that of the other log's end,
+// or MaxUint64. The other log cannot hold such a claim, however long it is.
+func firstClaimAbove(end walsurgery.Position, history []arbiter.HistoryEntry) uint64 {
+	lowest := uint64(math.MaxUint64)
+	for _, h := range history {
+		if h.Fork.Term > end.Term {
+			lowest = min(lowest, h.Fork.Index)
+		}
+	}
+	return lowest
 }
 
 func (d *dir) owns(h arbiter.HistoryEntry) bool {

@@ -213,9 +213,11 @@ func TestPurged(t *testing.T) {
 			_, err := c.Put(p.WaitContext(), fmt.Sprintf("big/%d", i%10), fmt.Sprint(i, big))
 			p.Must(err)
 		}
-		p.token(1) // it does not bound the fork
+		p.token(2) // it does not bound the fork
+		p.flush(c)
 		p.kill("a")
 		purge(t, p.wal("a"))
+		checkPurgedClaim(t, p)
 		l := p.open(p.atFork())
 		if l.First.Index <= l.Fork.Index || l.LowRevision >= fork || l.LowRevision < fork-shared ||
 			l.HighRevision <= fork {
@@ -257,6 +259,26 @@ func TestPurged(t *testing.T) {
 		p.lead("b")
 		compare(p.open(p.atFork()), "the survivor's bump")
 	})
+}
+
+// checkPurgedClaim gives a record in which b was forced to claim after a's claim, which a's log no
+// longer has. The term at the end of b's log tells whether b has seen that claim.
+func checkPurgedClaim(t *testing.T, p *pair) {
+	t.Helper()
+	st, err := walsurgery.ReadMetadata(p.wal("a"))
+	p.Must(err)
+	own := arbiter.Position{Index: p.fork.Index, Term: 5}
+	forced := arbiter.Position{Index: own.Index + 6, Term: p.fork.Term}
+	rec := arbiter.Record{ID: recordID, ClusterID: st.ClusterID, Generation: 3}
+	rec.History[0] = arbiter.HistoryEntry{First: 2, Last: 2, Survivor: p.ids["a"], Fork: own}
+	rec.History[1] = arbiter.HistoryEntry{First: 3, Last: 3, Survivor: p.ids["b"], Fork: forced,
+		Forced: true}
+	for term, want := range map[uint64]uint64{own.Term - 1: own.Index, own.Term: forced.Index} {
+		rec.ClaimEnd = arbiter.Position{Index: forced.Index - 1, Term: term}
+		if got := p.open(Sources{Record: &rec}).Fork; got.Index != want || got.Exact {
+			t.Errorf("b's log ends at %v: %+v, want an inexact fork at %d", rec.ClaimEnd, got, want)
+		}
+	}
 }
 
 // purge takes away what etcd would: the segments before the one that holds the newest snapshot.
@@ -472,20 +494,30 @@ func TestForkBelowTheOthersEnd(t *testing.T) {
 			Term: other.Term}
 		later.History[2] = arbiter.HistoryEntry{First: 4, Last: 4, Survivor: p.ids["b"],
 			Fork: arbiter.Position{Index: other.Index + 10, Term: other.Term + 1}}
-		for name, x := range map[string]struct {
-			s     Sources
-			exact bool
-		}{
-			"record": {Sources{Record: &rec}, true}, "order": {Sources{Record: &ordered}, true},
-			"later record": {Sources{Record: &later}, false},
-			"fork":         {p.atFork(), false}, "against": {Sources{Against: p.Site("b").DataDir}, true},
-		} {
-			l := p.open(x.s)
-			if l.Fork.Index != own.Index || l.Fork.Exact != x.exact {
-				t.Errorf("%s: %+v, want the fork at %s, exact %t", name, l.Fork, own, x.exact)
+		check := func(when string) {
+			for name, x := range map[string]struct {
+				s     Sources
+				exact bool
+			}{
+				"record": {Sources{Record: &rec}, true}, "order": {Sources{Record: &ordered}, true},
+				"later record": {Sources{Record: &later}, false},
+				"fork":         {p.atFork(), false}, "against": {Sources{Against: p.Site("b").DataDir}, true},
+			} {
+				l := p.open(x.s)
+				if l.Fork.Index != own.Index || l.Fork.Exact != x.exact {
+					t.Errorf("%s, %s: %+v, want the fork at %s, exact %t", when, name, l.Fork, own, x.exact)
+				}
+				same(t, listed(t, l), want)
 			}
-			same(t, listed(t, l), want)
 		}
+		check("alone since its claim")
+		// The pair was whole again, and then b's disk was rolled back to before a's claim.
+		p.lead("a")
+		p.token(2)
+		want, _ = p.watch(p.Client("a"), start.Header.Revision+1)
+		p.flush(p.Client("a"))
+		p.kill("a")
+		check("whole since its claim")
 		refuse := func(what string, is error, change func(*arbiter.Record)) {
 			t.Helper()
 			r := rec
