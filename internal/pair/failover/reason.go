@@ -191,8 +191,9 @@ var reasonText = [numReasons]text{
 		"only fix is a forced claim by an administrator"},
 	WholeUnknown: {"whole-unknown", "the record shows that the pair was whole at this generation, " +
 		"but this member's data does not: the data was rolled back"},
-	EtcdUnsafe: {"etcd-unsafe", "start etcd without --force-new-cluster, --unsafe-no-fsync and " +
-		"--pre-vote=false"},
+	EtcdUnsafe: {"etcd-unsafe", "do not restart etcd until you have removed --force-new-cluster, " +
+		"--unsafe-no-fsync and --pre-vote=false from its settings; then restart it if it is running " +
+		"with one of them"},
 	EtcdDown: {"etcd-down",
 		"etcd is not running, or its peer port does not respond: see its log"},
 	EtcdAlarm: {"etcd-alarm", "etcd has an alarm (etcdctl alarm list): for NOSPACE, compact, " +

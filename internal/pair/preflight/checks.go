@@ -2,6 +2,7 @@ package preflight
 
 import (
 	"twok/internal/daemon/check"
+	"twok/internal/pair/failover"
 )
 
 // checks are in the order in which a person would troubleshoot. The package comment says how to add
@@ -85,7 +86,7 @@ var checks = []Check{
 		Meaning: "etcd's flags can be read, and it runs without `--force-new-cluster`, " +
 			"`--unsafe-no-fsync` and `--pre-vote=false` (`etcd-unsafe`), on the agent's data directory; " +
 			"in supervise mode the command after `--` can be started, and meets the same conditions",
-		Remedy: "start etcd without --force-new-cluster, --unsafe-no-fsync and --pre-vote=false"},
+		Remedy: failover.EtcdUnsafe.Remedy()},
 	{Name: "etcd-answers", evaluate: checkEtcdAnswers,
 		Meaning: "the local etcd responds on its client and peer ports, has a leader, has no alarm, " +
 			"and lets the agent read the key `/twok/pair`",
