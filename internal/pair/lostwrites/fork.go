@@ -97,10 +97,10 @@ func (d *dir) forkAt(p walsurgery.Position, source string) (Fork, error) {
 	return Fork{Index: min(p.Index, d.firstOwnAppend(p.Index)), Other: p, Source: source}, nil
 }
 
-// firstOwnAppend is the first entry of this member's own appends (P8) since the pair was last
-// whole below the other side's fork, or MaxUint64. The other side lacks that entry unless it was
-// rejoining, because otherwise the pair would have been whole again. An append begins its term with
-// a change of the members; an elected leader begins its term with an empty entry.
+// firstOwnAppend is the first entry of this member's own appends (P8) after lastWhole, or
+// MaxUint64. The other side lacks that entry unless it was rejoining, because otherwise the pair
+// would have been whole again. An append begins its term with a change of the members; an elected
+// leader begins its term with an empty entry.
 func (d *dir) firstOwnAppend(fork uint64) uint64 {
 	since := d.lastWhole(fork)
 	for e := range d.log.Changes() {
@@ -159,8 +159,8 @@ func writtenToken(e walsurgery.Entry) failover.Token {
 // reaches back, if its token is as young, or if it names this member.
 //
 // The other side's log may end behind the fork of a claim of this side's own that it never saw:
-// with entries that never were committed. So the own claims since the pair was last whole count
-// too, unless the end of the other log, as the record has it, shows that this one holds it.
+// with entries that never were committed. So the own claims that it may lack count too, unless the
+// end of the other log, as the record has it, shows that this one holds it.
 func (d *dir) forkOfRecord(rec arbiter.Record) (Fork, error) {
 	if rec.ClusterID != d.summary.ClusterID {
 		return Fork{}, fmt.Errorf("the record belongs to cluster %016x, the directory to %016x: %w",
@@ -202,7 +202,7 @@ func (d *dir) forkOfRecord(rec arbiter.Record) (Fork, error) {
 		return Fork{}, fmt.Errorf("the record no longer has the claims before generation %d: %w",
 			rec.History[0].First, ErrForkUnknown)
 	}
-	own = min(own, d.firstOwnAppend(first.Fork.Index))
+	own = min(own, d.firstOwnAppend(first.Fork.Index), d.removalOf(first.Survivor))
 	f := Fork{Index: min(first.Fork.Index, own), Other: walsurgery.Position(first.Fork),
 		Source: fmt.Sprintf("the record's history, generation %d", first.First)}
 	// The other log's end when it was claimed with: the same entry here means that all below is the
@@ -219,18 +219,31 @@ func (d *dir) forkOfRecord(rec arbiter.Record) (Fork, error) {
 			before, ok := d.log.Term(f.Index - 1)
 			f.Exact = ok && before == end.Term // one leader wrote both (Raft, log matching)
 		default:
-			f.Index = min(f.Index, firstClaimAbove(end, rec.History[:n]))
+			f.Index = min(f.Index, d.firstClaimAbove(end, rec.History[:n]))
 		}
 	}
 	return f, nil
 }
 
-// firstClaimAbove is the lowest fork of the claims whose term is above that of the other log's end,
-// or MaxUint64. The other log cannot hold such a claim, however long it is.
-func firstClaimAbove(end walsurgery.Position, history []arbiter.HistoryEntry) uint64 {
+// removalOf is the entry that removes a member, or MaxUint64. A member that still claims under that
+// ID lacks the entry (P18), as after its disk was rolled back.
+func (d *dir) removalOf(id uint64) uint64 {
+	for e := range d.log.Changes() {
+		if e.Kind == walsurgery.KindConfChange && e.Change.Type == walsurgery.RemoveNode &&
+			e.Change.NodeID == id {
+			return e.Index
+		}
+	}
+	return math.MaxUint64
+}
+
+// firstClaimAbove is the lowest fork of the claims that the other log lacks because it ends in a
+// lower term, or MaxUint64. A claim with a term above the token's does not count: it is either
+// newer than the token, or it never became part of this history (P16, P18).
+func (d *dir) firstClaimAbove(end walsurgery.Position, history []arbiter.HistoryEntry) uint64 {
 	lowest := uint64(math.MaxUint64)
 	for _, h := range history {
-		if h.Fork.Term > end.Term {
+		if end.Term < h.Fork.Term && h.Fork.Term <= d.token.Term {
 			lowest = min(lowest, h.Fork.Index)
 		}
 	}

@@ -217,7 +217,7 @@ func TestPurged(t *testing.T) {
 		p.flush(c)
 		p.kill("a")
 		purge(t, p.wal("a"))
-		checkPurgedClaim(t, p)
+		checkPurgedClaim(t, p, start.Header.RaftTerm)
 		l := p.open(p.atFork())
 		if l.First.Index <= l.Fork.Index || l.LowRevision >= fork || l.LowRevision < fork-shared ||
 			l.HighRevision <= fork {
@@ -262,16 +262,19 @@ func TestPurged(t *testing.T) {
 }
 
 // checkPurgedClaim gives a record in which b was forced to claim after a's claim, which a's log no
-// longer has. The term at the end of b's log tells whether b has seen that claim.
-func checkPurgedClaim(t *testing.T, p *pair) {
+// longer has. The term at the end of b's log tells whether b has seen that claim. An earlier claim,
+// which never became part of either history, does not count.
+func checkPurgedClaim(t *testing.T, p *pair, claimTerm uint64) {
 	t.Helper()
 	st, err := walsurgery.ReadMetadata(p.wal("a"))
 	p.Must(err)
-	own := arbiter.Position{Index: p.fork.Index, Term: 5}
+	own := arbiter.Position{Index: p.fork.Index, Term: claimTerm}
 	forced := arbiter.Position{Index: own.Index + 6, Term: p.fork.Term}
 	rec := arbiter.Record{ID: recordID, ClusterID: st.ClusterID, Generation: 3}
-	rec.History[0] = arbiter.HistoryEntry{First: 2, Last: 2, Survivor: p.ids["a"], Fork: own}
-	rec.History[1] = arbiter.HistoryEntry{First: 3, Last: 3, Survivor: p.ids["b"], Fork: forced,
+	rec.History[0] = arbiter.HistoryEntry{First: 1, Last: 1, Survivor: p.ids["b"],
+		Fork: arbiter.Position{Index: own.Index - 9, Term: 1 << 32}, Forced: true}
+	rec.History[1] = arbiter.HistoryEntry{First: 2, Last: 2, Survivor: p.ids["a"], Fork: own}
+	rec.History[2] = arbiter.HistoryEntry{First: 3, Last: 3, Survivor: p.ids["b"], Fork: forced,
 		Forced: true}
 	for term, want := range map[uint64]uint64{own.Term - 1: own.Index, own.Term: forced.Index} {
 		rec.ClaimEnd = arbiter.Position{Index: forced.Index - 1, Term: term}
@@ -518,6 +521,12 @@ func TestForkBelowTheOthersEnd(t *testing.T) {
 		p.flush(p.Client("a"))
 		p.kill("a")
 		check("whole since its claim")
+		long := later // b's uncommitted entries reach beyond that token
+		long.History[1].Fork.Index = last("a") + 1
+		long.History[2].Fork.Index = last("a") + 10
+		if got := p.open(Sources{Record: &long}).Fork; got.Index != own.Index {
+			t.Errorf("b's log is the longer one: %+v, want the fork at %s", got, own)
+		}
 		refuse := func(what string, is error, change func(*arbiter.Record)) {
 			t.Helper()
 			r := rec
