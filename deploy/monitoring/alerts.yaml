@@ -18,7 +18,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "etcd at {{ $labels.instance }} is fenced, or nothing is starting it; run twok status there for the cause"
+          summary: "the member at {{ $labels.instance }} is fenced, or nothing is starting its etcd; run twok status there for the cause"
           runbook: docs/metrics.md#twoketcdstopped
 
       - alert: TwokUnprotected

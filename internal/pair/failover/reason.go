@@ -192,8 +192,8 @@ var reasonText = [numReasons]text{
 	WholeUnknown: {"whole-unknown", "the record shows that the pair was whole at this generation, " +
 		"but this member's data does not: the data was rolled back"},
 	EtcdUnsafe: {"etcd-unsafe", "do not restart etcd until you have removed --force-new-cluster, " +
-		"--unsafe-no-fsync and --pre-vote=false from its settings; then restart it if it is running " +
-		"with one of them"},
+		"--unsafe-no-fsync and --pre-vote=false from its settings; then restart etcd if it is " +
+		"running with one of these flags"},
 	EtcdDown: {"etcd-down",
 		"etcd is not running, or its peer port does not respond: see its log"},
 	EtcdAlarm: {"etcd-alarm", "etcd has an alarm (etcdctl alarm list): for NOSPACE, compact, " +
