@@ -117,6 +117,16 @@ func TestOwnBump(t *testing.T) {
 			if l.HighRevision >= fork+10 {
 				t.Errorf("without the directory's bumps, the survivor's leaves the fork at %d", l.HighRevision)
 			}
+
+			p.lead("a")
+			_, err := p.Client("a").Delete(p.WaitContext(), bump.Key)
+			p.Must(err)
+			p.flush(p.Client("a"))
+			p.kill("a")
+			if notes := strings.Join(p.open(p.atFork()).Notes, "\n"); !strings.Contains(notes,
+				"may be missing: the key "+bump.Key+" was deleted") {
+				t.Errorf("notes: %s", notes)
+			}
 		})
 	}
 }

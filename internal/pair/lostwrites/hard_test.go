@@ -254,11 +254,31 @@ func TestPurged(t *testing.T) {
 			}
 		}
 		compare(l, "the survivor's history")
+		l = p.open(p.atFork())
+		high := l.HighRevision
+		p.Must(l.narrowFork(p.WaitContext(), compactedAt{p.Client("b"), high - 1}))
+		if l.HighRevision != high-2 {
+			t.Errorf("a survivor that has compacted to %d leaves the fork at %d", high-1, l.HighRevision)
+		}
 		p.kill("b")
 		p.force("b", 3)
 		p.lead("b")
 		compare(p.open(p.atFork()), "the survivor's bump")
 	})
+}
+
+// compactedAt is the client of a cluster that has compacted its history to a revision.
+type compactedAt struct {
+	clientv3.KV
+	revision int64
+}
+
+func (c compactedAt) Get(ctx context.Context, key string,
+	opts ...clientv3.OpOption) (*clientv3.GetResponse, error) {
+	if rev := clientv3.OpGet(key, opts...).Rev(); rev > 0 && rev < c.revision {
+		return nil, rpctypes.ErrCompacted
+	}
+	return c.KV.Get(ctx, key, opts...)
 }
 
 // checkPurgedClaim gives a record in which b was forced to claim after a's claim, which a's log no
