@@ -180,7 +180,7 @@ func TestRestoreGetsThrough(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	c.start(0)
-	p.awaitLog("another cluster is in use")
+	p.awaitLog("switched to another cluster")
 	c.put("http://" + p.listen.String())
 }
 
