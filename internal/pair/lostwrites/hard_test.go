@@ -302,6 +302,12 @@ func checkPurgedClaim(t *testing.T, p *pair, claimTerm uint64) {
 			t.Errorf("b's log ends at %v: %+v, want an inexact fork at %d", rec.ClaimEnd, got, want)
 		}
 	}
+	// b's uncommitted entries reach into what a's log still has.
+	rec.ClaimEnd = arbiter.Position{Index: p.open(p.atFork()).First.Index + 2, Term: own.Term - 1}
+	rec.History[2].Fork.Index = rec.ClaimEnd.Index + 1
+	if got := p.open(Sources{Record: &rec}).Fork; got.Index != own.Index {
+		t.Errorf("b's log ends at %v: %+v, want the fork at %d", rec.ClaimEnd, got, own.Index)
+	}
 }
 
 // purge takes away what etcd would: the segments before the one that holds the newest snapshot.
@@ -546,6 +552,15 @@ func TestForkBelowTheOthersEnd(t *testing.T) {
 		long.History[2].Fork.Index = last("a") + 10
 		if got := p.open(Sources{Record: &long}).Fork; got.Index != own.Index {
 			t.Errorf("b's log is the longer one: %+v, want the fork at %s", got, own)
+		}
+		second := rec // an old claim that was overridden, and b is forced with the end of a's log
+		second.ClaimEnd = arbiter.Position{Index: last("a") - 3, Term: start.Header.RaftTerm}
+		second.History[0] = arbiter.HistoryEntry{First: 1, Last: 1, Survivor: p.ids["b"],
+			Fork: arbiter.Position{Index: own.Index - 5, Term: 99}}
+		second.History[1], second.History[2] = rec.History[0], rec.History[1]
+		second.History[2].Fork.Index = second.ClaimEnd.Index + 1
+		if got := p.open(Sources{Record: &second}).Fork; got.Other.Term != other.Term || got.Index < own.Index {
+			t.Errorf("a second incident: %+v, want the fork of %+v", got, second.History[2])
 		}
 		refuse := func(what string, is error, change func(*arbiter.Record)) {
 			t.Helper()
