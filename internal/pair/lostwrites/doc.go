@@ -19,10 +19,10 @@
 // other side's data directory. The other side's log may be longer than this side's log was when
 // this side claimed, by entries that were never committed. Therefore this side's own claims count
 // too if the other side may never have seen them: because the pair has not been whole since, or
-// because the other disk was rolled back. So does a term in which this side elected itself alone,
-// however it came to be alone. The record's claim end or the other log can show that both sides
-// have a claim. If the fork is set too low, the list is too long, and Compare shows which keys are
-// the same. If it were set too high, writes would be missing.
+// because the record shows that the other disk was rolled back. So does a term in which this side
+// elected itself alone, however it came to be alone. The record's claim end or the other log can
+// show that both sides have a claim. If the fork is set too low, the list is too long, and Compare
+// shows which keys are the same. If it were set too high, writes would be missing.
 //
 // # How entries become changes
 //

@@ -3,7 +3,6 @@ package lostwrites
 import (
 	"bytes"
 	"fmt"
-	"iter"
 	"math"
 	"path/filepath"
 
@@ -94,13 +93,13 @@ func (d *dir) forkAt(p walsurgery.Position, source string) (Fork, error) {
 	if t, ok := d.log.Term(p.Index); ok && t == p.Term {
 		return Fork{}, fmt.Errorf("fork %s: %w", p, ErrSameHistory)
 	}
-	unseen := d.firstAppendAfter(lastJoin(d.log.Changes(), d.summary.MemberID, p.Index))
-	return Fork{Index: min(p.Index, d.firstOwnAppend(), unseen), Other: p, Source: source}, nil
+	return Fork{Index: min(p.Index, d.firstOwnAppend()), Other: p, Source: source}, nil
 }
 
 // firstOwnAppend is the first entry of this member's own appends (P8) since the pair was last
 // whole, as the token says, or MaxUint64. The other side lacks that entry unless it was
-// rejoining, because otherwise the pair would have been whole again.
+// rejoining, because otherwise the pair would have been whole again. An append begins its term with
+// a change of the members; an elected leader begins its term with an empty entry.
 func (d *dir) firstOwnAppend() uint64 {
 	since := uint64(0)
 	if d.token.Present {
@@ -110,14 +109,8 @@ func (d *dir) firstOwnAppend() uint64 {
 			}
 		}
 	}
-	return d.firstAppendAfter(since)
-}
-
-// firstAppendAfter is the first entry of an append above an index, or MaxUint64. An append begins
-// its term with a change of the members; an elected leader begins its term with an empty entry.
-func (d *dir) firstAppendAfter(index uint64) uint64 {
 	for e := range d.log.Changes() {
-		if e.Index <= index || e.Kind != walsurgery.KindConfChange {
+		if e.Index <= since || e.Kind != walsurgery.KindConfChange {
 			continue
 		}
 		if before, ok := d.log.Term(e.Index - 1); ok && before < e.Term {
@@ -125,20 +118,6 @@ func (d *dir) firstAppendAfter(index uint64) uint64 {
 		}
 	}
 	return math.MaxUint64
-}
-
-// lastJoin is the last entry that adds this member, or any member below the other side's fork, or
-// 0. An append between that entry and the fork left this member alone, so the other side lacks it,
-// even if the pair was whole again later: its disk may have been rolled back since.
-func lastJoin(changes iter.Seq[walsurgery.Entry], self, fork uint64) (index uint64) {
-	for e := range changes {
-		adds := e.Kind == walsurgery.KindConfChange &&
-			(e.Change.Type == walsurgery.AddNode || e.Change.Type == walsurgery.AddLearner)
-		if adds && (e.Index < fork || e.Change.NodeID == self) {
-			index = e.Index
-		}
-	}
-	return index
 }
 
 func writesToken(data []byte, tok failover.Token) bool {

@@ -71,9 +71,11 @@ func (d *dir) forkOfClaim(rec arbiter.Record, first arbiter.HistoryEntry, own ui
 	sharesEnd := hasEnd && term == end.Term
 	newest, _ := rec.Newest()
 	endIsOfNewest := newest.Last == rec.Generation && end.Index+1 == newest.Fork.Index
-	if endIsOfNewest && sharesEnd && newest.Forced && !d.owns(newest) &&
-		first.Last <= d.token.Generation {
-		first = newest // the older claim was overridden or taken back before the pair was last whole
+	// A claim from before the token was overridden or taken back, unless the store has forgotten a
+	// generation. The other log may then end in that claim's term, which this history has used too.
+	isSettled := first.Last <= d.token.Generation && first.Fork.Term != end.Term
+	if isSettled && endIsOfNewest && sharesEnd && newest.Forced && !d.owns(newest) {
+		first = newest
 	}
 	own = min(own, d.removalOf(first.Survivor))
 	f := Fork{Index: min(first.Fork.Index, own), Other: walsurgery.Position(first.Fork),

@@ -523,30 +523,27 @@ func TestForkBelowTheOthersEnd(t *testing.T) {
 			Term: other.Term}
 		later.History[2] = arbiter.HistoryEntry{First: 4, Last: 4, Survivor: p.ids["b"],
 			Fork: arbiter.Position{Index: other.Index + 10, Term: other.Term + 1}}
-		check := func(when string) {
-			for name, x := range map[string]struct {
-				s     Sources
-				exact bool
-			}{
-				"record": {Sources{Record: &rec}, true}, "order": {Sources{Record: &ordered}, true},
-				"later record": {Sources{Record: &later}, false},
-				"fork":         {p.atFork(), false}, "against": {Sources{Against: p.Site("b").DataDir}, true},
-			} {
-				l := p.open(x.s)
-				if l.Fork.Index != own.Index || l.Fork.Exact != x.exact {
-					t.Errorf("%s, %s: %+v, want the fork at %s, exact %t", when, name, l.Fork, own, x.exact)
-				}
-				same(t, listed(t, l), want)
+		check := func(name string, s Sources, exact bool) {
+			l := p.open(s)
+			if l.Fork.Index != own.Index || l.Fork.Exact != exact {
+				t.Errorf("%s: %+v, want the fork at %s, exact %t", name, l.Fork, own, exact)
 			}
+			same(t, listed(t, l), want)
 		}
-		check("alone since its claim")
+		check("record", Sources{Record: &rec}, true)
+		check("order", Sources{Record: &ordered}, true)
+		check("later record", Sources{Record: &later}, false)
+		check("fork", p.atFork(), false)
+		check("against", Sources{Against: p.Site("b").DataDir}, true)
 		// The pair was whole again, and then b's disk was rolled back to before a's claim.
 		p.lead("a")
 		p.token(2)
 		want, _ = p.watch(p.Client("a"), start.Header.Revision+1)
 		p.flush(p.Client("a"))
 		p.kill("a")
-		check("whole since its claim")
+		check("rolled back, record", Sources{Record: &rec}, true)
+		check("rolled back, later record", Sources{Record: &later}, false)
+		check("rolled back, against", Sources{Against: p.Site("b").DataDir}, true)
 		long := later // b's uncommitted entries reach beyond that token
 		long.History[1].Fork.Index = last("a") + 1
 		long.History[2].Fork.Index = last("a") + 10
@@ -561,6 +558,10 @@ func TestForkBelowTheOthersEnd(t *testing.T) {
 		second.History[2].Fork.Index = second.ClaimEnd.Index + 1
 		if got := p.open(Sources{Record: &second}).Fork; got.Other.Term != other.Term || got.Index < own.Index {
 			t.Errorf("a second incident: %+v, want the fork of %+v", got, second.History[2])
+		}
+		second.History[0].Fork.Term = second.ClaimEnd.Term // b's log may descend from that claim
+		if got := p.open(Sources{Record: &second}).Fork; got.Index != own.Index-5 {
+			t.Errorf("a forgotten generation: %+v, want the fork of %+v", got, second.History[0])
 		}
 		refuse := func(what string, is error, change func(*arbiter.Record)) {
 			t.Helper()
