@@ -104,7 +104,7 @@ func TestOwnBump(t *testing.T) {
 				t.Errorf("notes: %s", notes)
 			}
 
-			// Neither a user who may not read the bumps, nor a directory without its own, is told so.
+			// There is no INCOMPLETE note if either side's bumps cannot be read.
 			l.Notes = nil
 			p.Must(l.narrowByBumps(p.WaitContext(), withoutBumps{p.Client("b")}))
 			l.d.bumps, l.d.bumpsErr = nil, errors.New("deleted")

@@ -64,8 +64,8 @@ func (d *dir) forkOfRecord(rec arbiter.Record) (Fork, error) {
 // forkOfClaim corrects the fork of the first claim that this history lacks by what is known of the
 // other log's end. own is the first of this side's claims since the pair was last whole.
 func (d *dir) forkOfClaim(rec arbiter.Record, first arbiter.HistoryEntry, own uint64) Fork {
-	// The other log's end when it was claimed with: the same entry here means that all below is the
-	// same.
+	// end is the other log's last entry at the newest claim. If this log has that entry too, both
+	// logs are identical up to it (Raft, log matching).
 	end := walsurgery.Position(rec.ClaimEnd)
 	term, hasEnd := d.log.Term(end.Index)
 	sharesEnd := hasEnd && term == end.Term

@@ -237,7 +237,7 @@ var wrong = []struct {
 	}, "stored-members", check.NotChecked, "boom", "", "data-dir"},
 	{"another list in the database", func(f *Facts) { f.Etcd.Stored = errBoom }, "stored-members", check.Refused, "boom", "upgrade etcd", ""},
 	{"a stale snapshot", func(f *Facts) { f.Voters = RaftVoters{Check: failover.RaftDiffers, Detail: "only a"} }, "snapshots", check.Warning, "outdated voters: only a", "enforce mode", ""},
-	{"an unsafe flag at the next start", func(f *Facts) { f.Process.Next.Unsafe = true }, "etcd-flags", check.Refused, "next start", "do not restart etcd", ""},
+	{"an unsafe flag at the next start", func(f *Facts) { f.Process.Next.Unsafe = true }, "etcd-flags", check.Refused, "next start", "do not restart etcd until you have removed --force-new-cluster", ""},
 	{"a stale snapshot, and an etcd that is not seen", func(f *Facts) {
 		f.Voters = RaftVoters{Check: failover.RaftBeyondRepair, Detail: "only a"}
 		f.Process.Running, f.Process.Version, f.Process.VersionErr = false, "", errBoom
