@@ -84,7 +84,7 @@ func heldBack(s *failover.State) bool {
 	case failover.LockFailed, failover.CatchingUpLog: // no lock is taken, and nothing is compared
 		return true
 	case failover.NamedOther: // the survivor answers, and would add this member
-		return s.Removed && s.List.OK
+		return s.Removal != failover.NotRemoved && s.List.OK
 	}
 	return false
 }

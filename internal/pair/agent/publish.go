@@ -93,7 +93,7 @@ func withNewerRecord(s *failover.State, seen map[string]uint64) *failover.State 
 		return s
 	}
 	behind := *s
-	behind.Why = failover.RecordUnread
+	behind.Lacks = failover.RecordUnread
 	return &behind
 }
 

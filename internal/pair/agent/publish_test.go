@@ -64,8 +64,8 @@ func TestStatusBehindTheRecord(t *testing.T) {
 		s.Rec.ID, s.Rec.Generation = "pair", 4
 		shown := withNewerRecord(&s, c.seen)
 		whole := statusOf(shown, etcdprocess.Process{}).Whole
-		if shown.Why != c.want || whole != (c.want == failover.None) || !s.Whole() {
-			t.Errorf("%s: %s, whole %t, and the core has %s; want %s", c.name, shown.Why, whole, s.Why, c.want)
+		if shown.Lacks != c.want || whole != (c.want == failover.None) || !s.Whole() {
+			t.Errorf("%s: %s, whole %t, and the core has %s; want %s", c.name, shown.Lacks, whole, s.Lacks, c.want)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 // Whole says whether this agent sees a pair with a leader whose token matches the record: the state
 // in which nothing is left to do.
 func (s *State) Whole() bool {
-	return s.Phase.InPair() && s.Why == None
+	return s.Phase.InPair() && s.Lacks == None
 }
 
 // Armed says whether this member could claim now if its leader went away; if not, why.
@@ -19,8 +19,13 @@ func (s *State) Armed() (bool, Reason) {
 	if !s.Phase.InPair() {
 		return false, s.Why
 	}
-	why := cmp.Or(s.Why, s.facts().refusal(ToStopForClaim), s.Obs.Ineligible)
+	why := s.whyNotArmed()
 	return why == None, why
+}
+
+// whyNotArmed is Armed for a member of a pair with a leader.
+func (s *State) whyNotArmed() Reason {
+	return cmp.Or(s.Lacks, s.facts().refusal(ToStopForClaim), s.Obs.Ineligible)
 }
 
 // whyNotWhole returns what a pair with a leader lacks, or None. It needs no file, so that a leader

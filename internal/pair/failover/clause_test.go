@@ -47,7 +47,7 @@ func TestUnjoinable(t *testing.T) {
 				l := joinable()
 				c.edit(&s, &l)
 				s.SiteAction = ListMembers
-				s.Why = RecordUnread // the record was read after an earlier list
+				s.Removal = RemovalLookedUp // the record was read after an earlier list
 				next, acts := Step(s, Event{Kind: Listed, Outcome: Done, List: l})
 				want := c.want
 				if want == NamedOther && p == Fenced {
@@ -153,7 +153,7 @@ func TestStopForClaim(t *testing.T) {
 		{"no token", func(s *State) { s.Obs.Token = Token{} }, TokenMissing},
 		{"older token", func(s *State) { s.Obs.Token.Generation = 2 }, TokenGeneration},
 		{"preflight failed", func(s *State) { s.WALCheck, s.LocalRetryBackoff = DiskFull, 5 }, DiskFull},
-		{"no preflight yet", func(s *State) { s.WALCheck = notRun }, NoLeader},
+		{"no preflight yet", func(s *State) { s.WALCheck = DataUnchecked }, NoLeader},
 		{"stopped a short while ago", func(s *State) { s.StopWait = 5 }, RateLimited},
 		{"stopped a short while ago, refused", func(s *State) { s.StopWait, s.Refused = 5, TokenTail }, TokenTail},
 		{"this start and record were tried", func(s *State) { s.StopVer, s.StopStart = s.RecordVersion, s.Obs.StartID }, RateLimited},

@@ -31,7 +31,7 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	for _, p := range []Phase{Leaderless, Lost, CatchingUp, Promoting} {
 		add("order: "+p.String()+", no leader", p, with(order), tickOf(none))
 		add("order: "+p.String()+", etcd away", p, with(order), tickOf(away))
-		add("order: "+p.String()+", begun", p, with(begun, func(s *State) { s.Removed = true }), tickOf(none))
+		add("order: "+p.String()+", begun", p, with(begun, func(s *State) { s.Removal = RemovalListed }), tickOf(none))
 	}
 	add("order: the record is not readable", Leaderless, with(order, func(s *State) { s.RecStatus = Unavailable }), tickOf(none))
 	add("order: an older record", Leaderless, with(order, func(s *State) { s.HighestGeneration = 9 }), tickOf(none))
@@ -73,11 +73,11 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	add("unborn: another one's", Leaderless, with(unborn, func(s *State) { s.Rec.ClaimNonce = "theirs" }), tickOf(none))
 	add("unborn: not forced", Leaderless, with(unborn, func(s *State) { s.Rec.Forced = false }), tickOf(none))
 	add("unborn: own ID not known", Leaderless, with(unborn), tickOf(edited(none, func(o *Obs) { o.Member = 0 })))
-	add("unborn: it carries it", Leaderless, with(unborn, func(s *State) { s.Removed = true }), tickOf(edited(none, func(o *Obs) { o.Member = idC })))
+	add("unborn: it carries it", Leaderless, with(unborn, func(s *State) { s.Removal = RemovalListed }), tickOf(edited(none, func(o *Obs) { o.Member = idC })))
 	add("unborn: a learner by now", CatchingUp, with(unborn), tickOf(edited(led, func(o *Obs) { o.Learner = true })))
 
 	// Named, and removed by a list: whose list?
-	removed := func(s *State) { s.Removed = true }
+	removed := func(s *State) { s.Removal = RemovalListed }
 	add("appointed: removed", Leaderless, with(begun, removed), tickOf(none))
 	add("appointed: not readable", Leaderless, with(begun, removed, func(s *State) { s.RecStatus = Unavailable }), tickOf(none))
 	add("appointed: older", Leaderless, with(begun, removed, func(s *State) { s.HighestGeneration = 9 }), tickOf(none))
@@ -119,7 +119,7 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	add("section: won, removed", Claiming, func(s *State) { s.Purpose = ForClaim; renamed(s) }, Event{Kind: Swapped, Outcome: Done})
 	add("section: appended, removed", Appending, renamed, Event{Kind: Appended, Outcome: Done})
 	add("section: not appended, removed", Appending, renamed, Event{Kind: Appended, Outcome: Failed})
-	add("section: looked at again, held", Rechecking, func(s *State) { s.Removed, s.Section = true, OrderedClaim; heldBy(s) }, readOf(mine))
+	add("section: looked at again, held", Rechecking, func(s *State) { s.Removal, s.Section = RemovalListed, OrderedClaim; heldBy(s) }, readOf(mine))
 	add("section: released, removed", Releasing, func(s *State) { renamed(s); s.Obs.Voters.Count = 2 }, Event{Kind: Released, Outcome: Done})
 
 	// Fenced, and named after all.
@@ -137,7 +137,7 @@ func forceClauses(none, led, lone Obs, lacks Event, mine, theirs arbiter.Record)
 	add("fenced, ordered: refused a short while ago", Fenced, fenced(func(s *State) { s.LocalRetryBackoff = 5 }), tickOf(away))
 	add("fenced, ordered: paused", Fenced, fenced(func(s *State) { s.Rec.Pause = true }), tickOf(away))
 	add("fenced, ordered: the read is out", Fenced, fenced(func(s *State) { s.ArbiterAction = ReadRecord }), tickOf(away))
-	add("fenced, ordered: the read is out, one was fresh before", Fenced, fenced(func(s *State) { s.ArbiterAction, s.ReadUnderLocks = ReadRecord, true }), tickOf(away))
+	add("fenced, ordered: the read is out, one was fresh before", Fenced, fenced(func(s *State) { s.ArbiterAction, s.FreshRead = ReadRecord, true }), tickOf(away))
 	add("fenced, ordered: the record was read just now", Fenced, fenced(func(s *State) { s.RecordAge = 0 }), tickOf(away))
 	add("fenced, ordered: the list is due", Fenced, fenced(func(s *State) { s.ListAge = 3 }), tickOf(away))
 	add("fenced, ordered: read", Fenced, func(s *State) { s.Fence.Why, s.Why = RolledBack, RolledBack }, readOf(order))

@@ -122,11 +122,11 @@ func leaderClauses(rec editRecord, none, led, follows, lone Obs, mine, theirs ar
 	segments("segments, the record is read", 10, 5, 3, false)
 	missing := func(s *State) {
 		quiet(s)
-		s.Tok, s.Obs.Token, s.ReadForToken, s.TokenAge = Token{}, Token{}, true, 7
+		s.Tok, s.Obs.Token, s.FreshRead, s.TokenAge = Token{}, Token{}, true, 7
 	}
 	add("token: missing", Leading, missing, whole)
 	add("token: missing, another action is out", Leading, func(s *State) { missing(s); s.SiteAction = DiscardOldWALs }, whole)
-	add("token: missing, the read was not for it", Leading, func(s *State) { missing(s); s.ReadForToken = false }, whole)
+	add("token: missing, the read was not for it", Leading, func(s *State) { missing(s); s.FreshRead = false }, whole)
 
 	// The notes (P14, P15).
 	note := func(edit func(r *arbiter.Record)) Event { return rec(baseRecord(), edit) }

@@ -64,10 +64,10 @@ func rejoinClauses(rec editRecord, list func(func(l *List)) Event, none Obs, min
 	add("promoted: perhaps", Promoting, with(Promote), changed(Unknown, 0))
 
 	// Under the locks (P13).
-	add("prepare: the locks are being taken", Preparing, func(s *State) { s.Locked, s.SiteAction, s.ReadUnderLocks = false, Stop, false }, readOf(theirs))
+	add("prepare: the locks are being taken", Preparing, func(s *State) { s.Locked, s.SiteAction, s.FreshRead = false, Stop, false }, readOf(theirs))
 	add("prepare: not locked", Preparing, func(s *State) { s.Locked = false }, readOf(theirs))
-	add("prepare: the data are being read", Preparing, func(s *State) { s.SiteAction, s.ReadUnderLocks = ReadData, false }, readOf(theirs))
-	add("prepare: a read from before the locks", Preparing, func(s *State) { s.ReadUnderLocks = false }, readOf(theirs))
+	add("prepare: the data are being read", Preparing, func(s *State) { s.SiteAction, s.FreshRead = ReadData, false }, readOf(theirs))
+	add("prepare: a read from before the locks", Preparing, func(s *State) { s.FreshRead = false }, readOf(theirs))
 	add("prepare: a fresh one", Preparing, nil, readOf(theirs))
 	paused := func(r *arbiter.Record) { r.Pause = true }
 	add("prepare: not readable, paused before", Preparing, func(s *State) { s.Rec.Pause = true }, unread(Unavailable))

@@ -107,7 +107,7 @@ func clauses() (cs []clause) {
 	add("phase: no leader, led alone once", Leaderless, nil, tickOf(edited(none, func(o *Obs) { o.Leader, o.Voters = idA, lone.Voters })))
 	add("phase: no leader, led a pair once", Leaderless, nil, tickOf(edited(none, func(o *Obs) { o.Leader, o.Voters = idA, led.Voters })))
 	add("phase: another one leads alone", Leaderless, nil, tickOf(edited(follows, func(o *Obs) { o.Voters = lone.Voters })))
-	add("phase: a leader ends a return", Leaderless, func(s *State) { s.NewID, s.Removed, s.List = idC, true, joinable() }, tickOf(follows))
+	add("phase: a leader ends a return", Leaderless, func(s *State) { s.NewID, s.Removal, s.List = idC, RemovalListed, joinable() }, tickOf(follows))
 	add("phase: a leader, and the token's age begins", Leaderless, func(s *State) { s.TokenAge, s.TokenAt, s.TokenSeg = 7, 8, 9 }, tickOf(follows))
 	loser := func(s *State) { s.Rec, s.HighestGeneration = theirs, 4 }
 	add("loser: the record names the other", Leaderless, loser, tickOf(none))
@@ -163,7 +163,7 @@ func clauses() (cs []clause) {
 	add("untried: the peer answers, no leader for so long", Leaderless, func(s *State) { s.NoLeader = 16 }, tickOf(untried))
 	add("untried: and a tick more", Leaderless, func(s *State) { s.NoLeader = 17 }, tickOf(untried))
 	add("untried: the older etcd goes first all the same", Leaderless, func(s *State) { s.PeerLost, s.NoLeader = 9, 1 }, tickOf(edited(untried, func(o *Obs) { o.Version, o.PeerVersion = v36, v37 })))
-	pre := func(s *State) { s.WALCheck = notRun }
+	pre := func(s *State) { s.WALCheck = DataUnchecked }
 	add("preflight: half of the time", Leaderless, func(s *State) { pre(s); s.NoLeader = 4 }, tickOf(none))
 	add("preflight: one tick less", Leaderless, func(s *State) { pre(s); s.NoLeader = 3 }, tickOf(none))
 	add("preflight: half of the peer's time", Leaderless, func(s *State) { pre(s); s.PeerLost = 4 }, tickOf(none))
@@ -205,8 +205,8 @@ func clauses() (cs []clause) {
 	add("wake: another action is out", Leaderless, func(s *State) { back(s); s.SiteAction = ListMembers }, tickOf(peer))
 
 	// The section (P1, P7).
-	add("stopped: for a return", Preparing, func(s *State) { s.Locked, s.ReadUnderLocks = false, false }, Event{Kind: Stopped, Outcome: Done})
-	add("deciding: the data are being read", Deciding, func(s *State) { s.SiteAction, s.ReadUnderLocks = ReadData, false }, readOf(baseRecord()))
+	add("stopped: for a return", Preparing, func(s *State) { s.Locked, s.FreshRead = false, false }, Event{Kind: Stopped, Outcome: Done})
+	add("deciding: the data are being read", Deciding, func(s *State) { s.SiteAction, s.FreshRead = ReadData, false }, readOf(baseRecord()))
 	add("deciding: the same, the record not readable", Deciding, func(s *State) { s.SiteAction = ReadData }, unread(Unavailable))
 	data := func(d Data) Event { return Event{Kind: DataRead, Outcome: Done, Data: d} }
 	add("deciding: the peer is lost", Deciding, func(s *State) { s.PeerLost = 10 }, data(baseData()))

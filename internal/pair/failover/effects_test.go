@@ -64,7 +64,7 @@ func wear(s *State, tick bool) {
 	s.PeerGone, s.WasLeader = true, true
 	s.StopBackoffExponent, s.Refused, s.StopStart = 3, TokenTail, 1
 	s.TokenWaitReads, s.Promotion, s.RecentLosses, s.Purpose = 1, PromotionPending, 2, ForMark
-	s.ReadForToken, s.TokenStale, s.TokenAt, s.SwapWhy, s.DiscardedAt = true, true, 7, RecordForbidden, 1
+	s.FreshRead, s.TokenStale, s.TokenAt, s.SwapWhy, s.DiscardedAt = true, true, 7, RecordForbidden, 1
 	s.NoLeader, s.PeerLost, s.PeerBack, s.LossAge = 18, 18, 15, 200
 	s.RecordAge, s.ListAge, s.NoteAge, s.TokenAge = 20, 3, 30, 120
 	if !tick {

@@ -107,7 +107,7 @@ func TestMaintenanceGuards(t *testing.T) {
 
 // A comparison that fails does not hide that the survivor is silent.
 func TestSilentSurvivorStaysNamed(t *testing.T) {
-	s := after(CatchingUp, func(s *State) { s.SiteAction, s.Why = Compare, SurvivorSilent },
+	s := after(CatchingUp, func(s *State) { s.SiteAction, s.Why, s.List = Compare, SurvivorSilent, List{} },
 		Event{Kind: Compared, Outcome: Failed})
 	same(t, "the reason", s.Why, SurvivorSilent)
 }

@@ -6,7 +6,7 @@ import "testing"
 // moment after it is no loss, and does not lengthen the next hold-down.
 func TestHoldDownCountsLosses(t *testing.T) {
 	s := representative(Promoting)
-	s.Removed, s.SiteAction = false, ListMembers
+	s.Removal, s.SiteAction = NotRemoved, ListMembers
 	l := joinable()
 	l.Self, l.Voters = ListedVoter, Voters{Count: 2, IDs: [2]uint64{idA, idB}}
 	s, _ = Step(s, Event{Kind: Listed, Outcome: Done, List: l})

@@ -59,7 +59,7 @@ func TestRecordMore(t *testing.T) {
 	if Readable.Reason() != None || Unread.Reason() != RecordUnread || RecordStatus(99).Reason() != RecordUnread {
 		t.Error("a record's status and its reason")
 	}
-	begun := State{P: testParams, Persistent: Persistent{LastClaim: own}, View: View{WALCheck: notRun},
+	begun := State{P: testParams, Persistent: Persistent{LastClaim: own}, View: View{WALCheck: DataUnchecked},
 		Timers: Timers{LossAge: 200, RecordAge: 20, ListAge: 3, NoteAge: 30}}
 	if s := New(testParams, own); s != begun {
 		t.Errorf("a new agent's state: %+v", s)
@@ -205,11 +205,11 @@ func TestSectionIsNudged(t *testing.T) {
 	} {
 		for _, p := range []Phase{Deciding, Claiming, Preparing} {
 			s := representative(p)
-			s.ReadUnderLocks = false
+			s.FreshRead = false
 			c.edit(&s)
 			next, acts := Step(s, Event{Kind: Tick, Obs: s.Obs})
-			if asked := len(acts) == 1 && acts[0].Kind == ReadRecord; asked != c.want || next.ReadUnderLocks != c.want || len(acts) > 1 {
-				t.Errorf("%s, %s: %v, fresh %v", p, c.name, acts, next.ReadUnderLocks)
+			if asked := len(acts) == 1 && acts[0].Kind == ReadRecord; asked != c.want || next.FreshRead != c.want || len(acts) > 1 {
+				t.Errorf("%s, %s: %v, fresh %v", p, c.name, acts, next.FreshRead)
 			}
 		}
 	}
@@ -232,7 +232,7 @@ func TestWholeAndArmed(t *testing.T) {
 	for _, p := range Phases() {
 		for _, why := range []Reason{None, RecordUnread, TokenMissing} {
 			s := representative(Following)
-			s.Phase, s.Why = p, why
+			s.Phase, s.Why, s.Lacks = p, why, why
 			want := why == None && (p == Following || p == Leading)
 			armed, said := s.Armed()
 			if s.Whole() != want || armed != want || said != why {

@@ -95,6 +95,10 @@ func (m *machine) enter(p Phase) {
 	}
 	s.Phase = p
 	s.Why = None
+	s.Lacks = None
+	if p == Lost {
+		s.Why = NamedOther
+	}
 }
 
 // countLoss notes a loss, because frequent losses delay the promotion (F35). Two cases do not
@@ -114,7 +118,7 @@ func (m *machine) countLoss() {
 // endOutage forgets the last outage and rejoin, when this member has a leader again or a new role.
 func (m *machine) endOutage() {
 	s := &m.s
-	s.Removed = false
+	s.Removal = NotRemoved
 	s.NewID = 0
 	s.List = List{}
 	s.Promotion = NotCompared
@@ -125,7 +129,7 @@ func (m *machine) endOutage() {
 	s.Refused = None
 	s.Fallback = NoFallback
 	// The token's renewal counts from here.
-	s.ReadForToken = false
+	s.FreshRead = false
 	s.TokenWaitReads = 0
 	s.TokenAge = 0
 	if !s.TokenWritten {

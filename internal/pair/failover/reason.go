@@ -4,10 +4,6 @@ package failover
 // The zero value means that nothing is in the way.
 type Reason uint8
 
-// notRun stands in State.WALCheck while no PrereadWAL has answered. It has the value of
-// RecordUnread, because a preflight without a record has checked nothing and is repeated as well.
-const notRun = RecordUnread
-
 // The reasons. Each has a remedy; reasonText is checked to be complete.
 const (
 	None Reason = iota

@@ -50,11 +50,11 @@ func (s State) Reloaded(r Reload) (State, []Action) {
 	if r.NewMode {
 		m.s.forgetAttempts()
 	}
-	unwanted := r.NewMode || s.Fence.Temporary && s.P.StopOnLoss && !r.Params.StopOnLoss
+	unwanted := r.NewMode || s.Fence.Why == StoppedOnLoss && s.P.StopOnLoss && !r.Params.StopOnLoss
 	switch {
 	case s.Phase != Fenced || !unwanted:
 	case s.Locked && s.mayStartFenced():
-		m.allowStart()
+		m.allowStart(Action{})
 	case r.NewMode: // it never got the locks, as is so for an agent that observes
 		m.s.CriticalSection = CriticalSection{}
 		m.enter(Starting)
@@ -66,7 +66,7 @@ func (s *State) convertTimers(from, to uint64) {
 	for _, ticks := range []*uint32{
 		&s.NoLeader, &s.PeerLost, &s.PeerBack, &s.DownTicks, &s.SectionTicks, &s.BothArmed,
 		&s.RecordAge, &s.ListAge, &s.NoteAge, &s.TokenAge, &s.LossAge,
-		&s.LocalRetryBackoff, &s.StopWait, &s.JoinWait, &s.HashWait, &s.HoldDown, &s.EtcdWriteBackoff,
+		&s.LocalRetryBackoff, &s.StopWait, &s.JoinWait, &s.HoldDown, &s.EtcdWriteBackoff,
 		&s.SwapWait, &s.RestartWait,
 		&s.UpdateURLsBackoff, &s.Downtime,
 	} {

@@ -31,8 +31,8 @@ func TestReloadOfAFencedMember(t *testing.T) {
 	stops.StopOnLoss = true
 	serves := testParams
 	serves.StopOnLoss = false
-	onLoss := CriticalSection{Locked: true, Fence: Fence{Why: Overridden, Temporary: true, Optional: true}}
-	couldLead := CriticalSection{Locked: true, Fence: Fence{Why: Overridden, Temporary: true}}
+	onLoss := CriticalSection{Locked: true, Fence: Fence{Why: StoppedOnLoss, Optional: true}}
+	couldLead := CriticalSection{Locked: true, Fence: Fence{Why: StoppedOnLoss}}
 	for name, c := range map[string]struct {
 		section CriticalSection
 		reload  Reload

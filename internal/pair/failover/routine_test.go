@@ -67,7 +67,7 @@ func TestListWithoutAClaim(t *testing.T) {
 	same(t, "another cluster's", s.Phase, Leaderless)
 
 	s = listed(representative(Lost), Event{Outcome: Failed})
-	same(t, "a removal by a claim stays", s.Removed, true)
+	same(t, "a removal by a claim stays", s.Removal != NotRemoved, true)
 }
 
 // A drain ends when a person has given its survivor another voter.

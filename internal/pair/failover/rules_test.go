@@ -72,5 +72,5 @@ func TestOffline(t *testing.T) {
 	s, first := Offline(testParams, Own{}, Obs{})
 	same(t, "the first action", first.Kind, Stop)
 	s, _ = Step(s, Event{Kind: Stopped, Outcome: Done})
-	same(t, "under the locks", s.InFlight, InFlight{ArbiterAction: ReadRecord, ReadUnderLocks: true})
+	same(t, "under the locks", s.InFlight, InFlight{ArbiterAction: ReadRecord, FreshRead: true})
 }

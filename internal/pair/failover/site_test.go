@@ -28,8 +28,19 @@ func (s *site) step(e Event) {
 		w.did[a.Kind]++
 	}
 	s.check(before, after, acts)
+	s.checkWhyIsNotRead(before, e, after, acts)
 	s.queue = append(s.queue, acts...)
 	s.print(e, before, after, acts)
+}
+
+// checkWhyIsNotRead repeats a step with another Why, which must change nothing else.
+func (s *site) checkWhyIsNotRead(before State, e Event, after State, acts []Action) {
+	before.Why = (before.Why + 1 + Reason(s.w.nonces%7)) % numReasons
+	other, otherActs := Step(before, e)
+	other.Why = after.Why
+	if other != after || !slices.Equal(otherActs, acts) {
+		s.w.violation("%s decided on Why=%s in %s, at %s", s.name, before.Why, before.Phase, e.Kind)
+	}
 }
 
 func (s *site) print(e Event, before, after State, acts []Action) {

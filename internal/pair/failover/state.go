@@ -173,9 +173,11 @@ type State struct {
 	P     Params
 	Phase Phase
 	// Why is the reason that the agent reports: what the phase waits for, or what keeps the member
-	// from being armed. Entering a phase resets it. In Following and Leading, None means that the pair
-	// is whole.
+	// from being armed. Entering a phase resets it. It is for people, so the core never reads it.
 	Why Reason
+	// Lacks is what the pair lacks to be whole, in Following and Leading. It outlasts a tick at which
+	// the local member list cannot be read.
+	Lacks Reason
 
 	Persistent
 	View
@@ -232,8 +234,8 @@ type View struct {
 	TokenKnown bool
 
 	// WALCheck is the result of the action PrereadWAL, which reads the WAL beside the running etcd.
-	// etcd is stopped for a claim only if it is None, so that no stop is in vain (P7). It is notRun
-	// until that action has answered in this outage, and beside this etcd.
+	// etcd is stopped for a claim only if it is None, so that no stop is in vain (P7). It is
+	// DataUnchecked until that action has answered in this outage, and beside this etcd.
 	WALCheck Reason
 }
 
@@ -249,13 +251,10 @@ type InFlight struct {
 	// Unverified is the reply to the last swap, until a read has answered after it. That read has to
 	// show another version of the record (P1).
 	Unverified SwapReply
-	// ReadForToken says that the token is to be written when the next read of the record returns. A
-	// token always gets a generation that was just read (P14).
-	ReadForToken bool
-	// ReadUnderLocks says that the latest read of the record began after the locks were taken. An
-	// earlier read may still be in flight at that moment, and a claim must not rest on it (P7). It has
-	// a meaning only in a critical section.
-	ReadUnderLocks bool
+	// FreshRead says that the latest read of the record began after the locks were taken (P7), or
+	// after the token became due (P14). An earlier read may still be in flight at that moment, and
+	// neither a claim nor a token may rest on it.
+	FreshRead bool
 }
 
 // Outage is what the agent remembers during a time without a leader.
@@ -312,12 +311,10 @@ func (s *State) Live() bool { return s.Section == LiveClaim }
 
 // Fence says why the agent keeps etcd down. The zero value means that it does not.
 type Fence struct {
-	// Why is kept apart from State.Why, which changes with each phase. A fenced member may rejoin only
-	// while it is Overridden.
+	// Why is kept apart from State.Why, which changes with each phase. It is StoppedOnLoss after a
+	// confirmed loss, so that clients move to the survivor (P25), or because etcd is stopped or about
+	// to start (P27).
 	Why Reason
-	// Temporary says that the fence was set after a confirmed loss, so that clients move to the
-	// survivor (P25), or because etcd is stopped or about to start (P27).
-	Temporary bool
 	// Optional says that the fenced data cannot lead alone, so safety does not need the locks. They
 	// are then released when a person stops etcd or the settings change (P27, P29).
 	Optional bool
@@ -325,6 +322,9 @@ type Fence struct {
 
 // Held says whether the member is fenced.
 func (f Fence) Held() bool { return f.Why != None }
+
+// endsWithRejoin says whether the record names another member, which this one may rejoin.
+func (f Fence) endsWithRejoin() bool { return f.Why == Overridden || f.Why == StoppedOnLoss }
 
 // CriticalSection describes the time in which the agent holds the locks of the data directory, or
 // is about to, so that etcd cannot run. A live claim is a critical section without locks.
@@ -337,7 +337,7 @@ type CriticalSection struct {
 	// Locked says that the locks are held: from a Stop that succeeded until a Release that did.
 	Locked bool
 	// Fence outlasts the phase Fenced: if a rejoin or a forced claim fails, the agent goes back there
-	// and does not release the locks (P16).
+	// and does not release the locks (P16). keepDown sets it, and only a release ends it.
 	Fence Fence
 	// Data is the data directory as read under these locks. The claim is decided on it and the append
 	// is computed from it. It is cleared when the locks are released.
@@ -392,11 +392,23 @@ const (
 	SetAside
 )
 
+// Removal is what this member knows of its own removal.
+type Removal uint8
+
+// The stages.
+const (
+	NotRemoved Removal = iota
+	// RemovalListed means that a linearizable member list at the survivor lacked this member. That
+	// makes it the loser even if the record cannot be read (P12).
+	RemovalListed
+	// RemovalLookedUp means that the record was read since. A claim comes before the removal, so only
+	// such a record can show that there was none.
+	RemovalLookedUp
+)
+
 // Rejoin is the progress of a loser on its way back into the pair.
 type Rejoin struct {
-	// Removed says that a linearizable member list at the survivor lacked this member. That makes it
-	// the loser even if the record cannot be read (P12). A list that has the member clears it.
-	Removed   bool
+	Removal   Removal // a list that has the member clears it
 	Promotion Promotion
 	OldData   OldData
 	// RecentLosses counts the losses in a row that came within HoldWindow of the last rejoin, up to
@@ -503,7 +515,7 @@ func Offline(p Params, mine Own, known Obs) (State, Action) {
 func New(p Params, mine Own) State {
 	s := State{P: p}
 	s.LastClaim = mine
-	s.WALCheck = notRun
+	s.WALCheck = DataUnchecked
 	s.LossAge = p.HoldWindow
 	s.RecordAge = p.RecordIdle
 	s.ListAge = p.ListInterval

@@ -28,6 +28,9 @@ func (s *State) Step(e *Event, actions []Action) []Action {
 		m.s.SiteAction = NoAction
 		m.onSiteReply(s.SiteAction)
 	}
+	if m.s.Phase.InPair() {
+		m.s.Why = m.s.Lacks
+	}
 	*s = m.s
 	return m.out
 }
@@ -136,7 +139,7 @@ func (m *machine) resumeCriticalSection() {
 	reads := s.CallsArbiter() || s.Phase == Preparing && s.Locked
 	pauses := s.Retried && s.RecordAge < s.P.ListInterval
 	if reads && !pauses && s.SiteAction == NoAction && s.ArbiterAction == NoAction {
-		s.ReadUnderLocks = m.emit(Action{Kind: ReadRecord})
+		s.FreshRead = m.emit(Action{Kind: ReadRecord})
 	}
 }
 
@@ -189,7 +192,7 @@ func (m *machine) isLoser() bool {
 	if m.hasOrder() || m.namedByForce() {
 		return false
 	}
-	if s.Removed {
+	if s.Removal != NotRemoved {
 		return true
 	}
 	lostTo := s.RecordKnown() && m.self() != 0 && s.namesOther() && !s.RecordIsForeign()
@@ -216,6 +219,9 @@ func (m *machine) onRecordRead() {
 		s.HighestGeneration = max(s.HighestGeneration, e.Seen, e.Record.Generation)
 		s.Rec = e.Record
 		s.RecordVersion = e.Version
+		if s.Removal == RemovalListed {
+			s.Removal = RemovalLookedUp
+		}
 	}
 	switch s.Phase {
 	case Deciding:

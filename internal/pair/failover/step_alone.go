@@ -1,14 +1,13 @@
 package failover
 
+import "cmp"
+
 // stepAlone polls the record while this member leads alone. The reply, in onRecordAlone, confirms
 // the claim or fences the member.
 func (m *machine) stepAlone() {
 	s := &m.s
 	if m.fenceIfFounded() || m.fenceIfOverridden() {
 		return
-	}
-	if s.Why == EtcdUnseen || s.Why == EtcdAuth {
-		s.Why = None
 	}
 	switch {
 	case s.RecStatus == Unread:
@@ -18,14 +17,24 @@ func (m *machine) stepAlone() {
 	default:
 		m.pollRecord(s.P.RecordAlone)
 	}
+	s.Why = m.whyAlone()
+}
+
+// whyAlone is what a member that leads alone reports.
+func (m *machine) whyAlone() Reason {
+	s := &m.s
+	why := cmp.Or(s.RecStatus.Reason(), m.refusal(ToServeAlone))
 	switch {
-	case s.RecStatus != Readable:
-		s.Why = s.RecStatus.Reason()
-	case s.Why == None && (s.Obs.Alarm || s.Obs.OtherAlarm):
-		s.Why = EtcdAlarm
-	case s.Why == None:
-		s.Why = s.Obs.Store.Reason()
+	case why != None:
+		return why
+	case m.hasOrder():
+		return m.whyOrderWaits()
+	case s.namesOther():
+		return NamedOther
+	case s.SwapWhy == None && (s.Obs.Alarm || s.Obs.OtherAlarm):
+		return EtcdAlarm
 	}
+	return cmp.Or(s.SwapWhy, s.Obs.Store.Reason())
 }
 
 // fenceIfOverridden fences a member that leads alone although an earlier read showed that the
@@ -56,21 +65,18 @@ func (m *machine) onRecordAlone() {
 		m.fenceIfFounded() {
 		return
 	}
-	s.Why = s.SwapWhy
+	s.Why = m.whyAlone()
 	switch why := m.refusal(ToServeAlone); {
 	case why == RecordOld && s.LastClaim.RecordID == rec.ID &&
 		s.LastClaim.Generation >= s.HighestGeneration &&
 		s.LastClaim.Fork.Index != 0:
 		// The store was rolled back, and the highest generation was this member's own: say so in
 		// the store itself (P17).
-		s.Why = why
 		m.reassert()
 	case why != None:
-		s.Why = why
 	case rec.Survivor.ID != o.Member && !s.TokenKnown && s.TokenWaitReads < tokenWaitReads:
 		// The agent has just started. The token may yet show that nobody has claimed.
 		s.TokenWaitReads++
-		s.Why = NamedOther
 	case m.hasOrder():
 		// An order is carried out although this member leads, because the other member may have led by
 		// another order in between (P18).

@@ -18,7 +18,8 @@ func (m *machine) stepBlind() bool {
 	if m.isLoser() || m.hasOrder() {
 		return false
 	}
-	s.Why = m.refusal(ToBeArmed)
+	s.Lacks = m.refusal(ToBeArmed)
+	s.Why = s.Lacks
 	m.pollRecord(s.P.RecordBusy)
 	return true
 }

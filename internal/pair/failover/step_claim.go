@@ -18,13 +18,13 @@ func (m *machine) onStopped() {
 			return
 		}
 		m.enter(Deciding)
-		s.ReadUnderLocks = m.emit(Action{Kind: ReadRecord})
+		s.FreshRead = m.emit(Action{Kind: ReadRecord})
 	case Preparing:
 		if !s.Locked {
 			m.abortRejoin(LockFailed)
 			return
 		}
-		s.ReadUnderLocks = m.emit(Action{Kind: ReadRecord})
+		s.FreshRead = m.emit(Action{Kind: ReadRecord})
 	case Fenced:
 		// If the locks were not taken, stepFenced asks again.
 	}
@@ -36,8 +36,8 @@ func (m *machine) onRecordDeciding() {
 	switch {
 	case s.SiteAction != NoAction:
 		return // the data are being read already
-	case !s.ReadUnderLocks:
-		s.ReadUnderLocks = m.emit(Action{Kind: ReadRecord})
+	case !s.FreshRead:
+		s.FreshRead = m.emit(Action{Kind: ReadRecord})
 	case s.RecStatus == Unavailable && m.retryCall(): // resumeCriticalSection reads again
 	case s.RecStatus != Readable:
 		m.abortSection(s.RecStatus.Reason())
@@ -239,14 +239,12 @@ func (m *machine) onRecordRechecking() {
 		s.forgetLive()
 		m.fence(overridden)
 	case overridden != None:
-		m.enter(Fenced)
-		m.keepDown(overridden)
+		m.fence(overridden)
 	case s.Live():
 		m.send(Action{Kind: SendCommit, After: s.liveFork()})
 	default:
 		m.completeClaim()
-		m.release(Action{Campaign: true})
-		m.enter(Releasing)
+		m.allowStart(Action{Campaign: true})
 	}
 }
 
@@ -258,7 +256,7 @@ func (m *machine) completeClaim() {
 	if s.Live() {
 		s.StopWait = s.P.livePause()
 	}
-	s.WALCheck = notRun
+	s.WALCheck = DataUnchecked
 	s.LastTakeover = Takeover{Generation: s.LastClaim.Generation, Live: s.Live(), Fallback: s.Fallback}
 	s.NoLeader = 0
 	s.PeerLost = 0
@@ -267,8 +265,7 @@ func (m *machine) completeClaim() {
 	s.StopBackoffExponent = 0
 	s.Refused = None
 	s.WasLeader = false
-	s.Removed = false
-	s.Fence = Fence{}
+	s.Removal = NotRemoved
 }
 
 // whyOverridden returns why the record no longer lets this member lead alone, or None. It names
@@ -295,7 +292,7 @@ func (m *machine) claimer() uint64 { return m.s.facts().Self }
 func (m *machine) abortSection(why Reason) {
 	s := &m.s
 	if s.Section == StartCheck {
-		m.allowStart() // a record that cannot be read does not keep a true survivor down
+		m.allowStart(Action{}) // a record that cannot be read does not keep a true survivor down
 		return
 	}
 	if s.Live() {
@@ -323,8 +320,7 @@ func (m *machine) abortSection(why Reason) {
 		s.Why = why
 		return
 	}
-	m.release(Action{})
-	m.enter(Releasing)
+	m.allowStart(Action{})
 	s.Why = why
 }
 
@@ -338,12 +334,10 @@ func (m *machine) onReleased() {
 	}
 	s.Locked = false
 	s.Data = Data{}
-	why := s.Why
 	switch s.Phase {
 	case Releasing:
 		s.NewID = 0
-		m.enter(Leaderless)
-		s.Why = why
+		s.Phase = Leaderless // with the reason for which the section has ended
 	case Preparing:
 		m.finishPreparing()
 	}

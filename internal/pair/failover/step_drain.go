@@ -16,12 +16,12 @@ func (m *machine) drain() bool {
 	}
 	if !rec.Drain {
 		why := o.BarringCheck
-		switch s.Why {
+		switch s.Lacks {
 		case None:
 		case StoreNotTried, TokenLate, TokenPending:
 			return false // this passes in a moment, so the drain is not refused
 		default:
-			why = s.Why.String()
+			why = s.Lacks.String()
 		}
 		if why != "" {
 			if s.TokenKnown {
@@ -73,7 +73,7 @@ func (m *machine) drainRequested() bool {
 func (m *machine) claimForDrain() {
 	s := &m.s
 	sent := false
-	if m.e.Outcome == Done && s.Phase == Leading && s.Why == None && m.drainRequested() {
+	if m.e.Outcome == Done && s.Phase == Leading && s.Whole() && m.drainRequested() {
 		me := arbiter.Member{ID: m.self()}
 		sent = m.swap(ForDrain, DrainClaim(s.Rec, me, m.e.Position, m.e.Stamp))
 	}
@@ -101,7 +101,8 @@ func (m *machine) endHandOver() bool {
 // because on a slow link the reads may have the arbiter's slot at every other time.
 func (m *machine) onRecordLost() {
 	s := &m.s
-	if s.Why == Drained && s.recordCurrent() && s.Rec.Confirmed.Index != 0 {
+	removed := s.List.OK && s.Removal != NotRemoved
+	if removed && m.refusal(ToRejoin) == Drained && s.recordCurrent() && s.Rec.Confirmed.Index != 0 {
 		m.endHandOver()
 	}
 }

@@ -1,16 +1,29 @@
 package failover
 
-// fence stops etcd and keeps it down (P10, P16).
+// fence stops etcd, unless the locks are held already, and keeps it down (P10, P16).
 func (m *machine) fence(why Reason) {
 	m.enter(Fenced)
 	m.keepDown(why)
-	m.emit(Action{Kind: Stop, For: ToKeepDown})
+	m.s.Why = why
+	m.lockFenced()
 }
 
-// keepDown marks the member as fenced, with locks that safety needs.
-func (m *machine) keepDown(why Reason) {
-	m.s.Why = why
-	m.s.Fence = Fence{Why: why}
+// keepDown marks the member as fenced, with locks that safety needs. release ends that.
+func (m *machine) keepDown(why Reason) { m.s.Fence = Fence{Why: why} }
+
+func (m *machine) lockFenced() {
+	if !m.s.Locked {
+		m.emit(Action{Kind: Stop, For: ToKeepDown})
+	}
+}
+
+// allowStart ends a critical section or a fence, and says whether the slot allowed that.
+func (m *machine) allowStart(release Action) bool {
+	if !m.release(release) {
+		return false
+	}
+	m.enter(Releasing)
+	return true
 }
 
 // stepFenced keeps etcd down until this member may rejoin as a loser, or the record names it again.
@@ -20,12 +33,10 @@ func (m *machine) stepFenced() {
 		return
 	}
 	if s.foundedInUse() && s.idleUnderLocks() { // it grew during the stop (P23)
-		m.allowStart()
+		m.allowStart(Action{})
 		return
 	}
-	if !s.Locked {
-		m.emit(Action{Kind: Stop, For: ToKeepDown})
-	}
+	m.lockFenced()
 	m.pollRecord(s.P.RecordBusy)
 	// An operator's forced claim names this member after all (P18), or its own one failed.
 	claimDue := (m.hasOrder() || m.mustRepeatAppend()) && s.LocalRetryBackoff == 0
@@ -34,10 +45,10 @@ func (m *machine) stepFenced() {
 			s.Section = OrderedClaim
 		}
 		m.enter(Deciding)
-		s.ReadUnderLocks = m.emit(Action{Kind: ReadRecord})
+		s.FreshRead = m.emit(Action{Kind: ReadRecord})
 		return
 	}
-	if s.Locked && s.Fence.Why == Overridden && s.ListAge >= s.P.ListInterval && s.JoinWait == 0 {
+	if s.Locked && s.Fence.endsWithRejoin() && s.ListAge >= s.P.ListInterval && s.JoinWait == 0 {
 		m.pollList()
 	}
 }
@@ -49,7 +60,8 @@ func (m *machine) onRecordFenced() {
 	// A record that was never read in this store has not ended: its URL may be mistyped (P29).
 	ended := s.Obs.Founded && s.RecordKnown() && s.RecStatus == Absent
 	if ended && s.idleUnderLocks() {
-		m.allowStart() // a person has ended the old pair's record, and wants the new cluster (P23)
+		// A person has ended the old pair's record, and wants the new cluster (P23).
+		m.allowStart(Action{})
 		return
 	}
 	if !s.recordCurrent() {
@@ -59,16 +71,13 @@ func (m *machine) onRecordFenced() {
 	case m.hasOrder(), m.mustRepeatAppend(): // stepFenced does that at the next tick
 	case s.Rec.Survivor.ID != 0 && s.Rec.Survivor.ID != m.claimer():
 		// Also after a clone or a rollback: somebody else leads by now.
-		if s.Fence.Why != Overridden {
+		if !s.Fence.endsWithRejoin() {
 			s.Fence.Why = Overridden
 			s.Why = m.waitingReason()
 		}
 		m.onRecordLost()
-	case s.Fence.Why == Overridden && s.idleUnderLocks() && m.whyOverridden() == None:
-		// The record names this member again.
-		s.Fence = Fence{}
-		m.release(Action{})
-		m.enter(Releasing)
+	case s.Fence.endsWithRejoin() && s.idleUnderLocks() && m.whyOverridden() == None:
+		m.allowStart(Action{}) // the record names this member again
 	}
 }
 

@@ -48,30 +48,38 @@ func (m *machine) mustRepeatAppend() bool {
 	return m.forcedUnconfirmed() && m.s.LastClaim.hasNonce(m.s.Rec.ClaimNonce)
 }
 
-// runOrder stops etcd to carry out an order, and says whether it did. Nobody leads, so there is
-// nothing to wait for, whether or not etcd runs. A learner is different: it does not notice that
+// runOrder stops etcd to carry out an order, and says whether it did.
+func (m *machine) runOrder() bool {
+	s := &m.s
+	if why := m.whyOrderWaits(); why != None {
+		s.Why = why
+		return false
+	}
+	if !m.emit(Action{Kind: Stop, For: ToRunOrder}) {
+		return false
+	}
+	s.Section = OrderedClaim
+	s.StopStart = s.Obs.StartID
+	s.StopVer = s.RecordVersion
+	m.enter(Stopping)
+	return true
+}
+
+// whyOrderWaits returns why etcd is not stopped for an order now, or None. Nobody leads, so there
+// is nothing to wait for, whether or not etcd runs. A learner is different: it does not notice that
 // its leader is gone, and a survivor that answers may still acknowledge writes. Tokens name only
 // voters, so a member that its token does not name waits until the other one is silent.
-func (m *machine) runOrder() bool {
+func (m *machine) whyOrderWaits() Reason {
 	s := &m.s
 	switch why := m.refusal(ToRunOrder); {
 	case why != None:
-		s.Why = why
+		return why
 	case s.Phase != Alone && s.Tok.Other(m.claimer()) == 0 && s.PeerLost < s.P.ClaimAfter:
-		s.Why = ForcedLearner
+		return ForcedLearner
 	case s.LocalRetryBackoff > 0:
-		s.Why = s.Refused
-		if s.Why == None {
-			s.Why = RateLimited
-		}
-	case m.emit(Action{Kind: Stop, For: ToRunOrder}):
-		s.Section = OrderedClaim
-		s.StopStart = s.Obs.StartID
-		s.StopVer = s.RecordVersion
-		m.enter(Stopping)
-		return true
+		return cmp.Or(s.Refused, RateLimited)
 	}
-	return false
+	return None
 }
 
 // restore puts the data back that an unfinished rejoin has set aside, so that an order gives up as
@@ -84,7 +92,7 @@ func (m *machine) restore() {
 		return
 	}
 	s.Section = OrderedClaim
-	s.Fence = Fence{Why: Overridden}
+	m.keepDown(Overridden)
 	s.ReplacedID = s.Rec.Survivor.ID
 	m.emit(Action{Kind: Rewrite, For: ToChangeData, Restore: true})
 }

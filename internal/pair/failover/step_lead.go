@@ -9,11 +9,11 @@ func (m *machine) stepFollowing() {
 		return
 	}
 	if s.Obs.Voters.Count != 0 { // else the local list was not readable just now
-		s.Why = m.whyNotWhole()
+		s.Lacks = m.whyNotWhole()
 		if m.drain() {
 			return
 		}
-		s.Why = cmp.Or(s.Why, s.SwapWhy)
+		s.Lacks = cmp.Or(s.Lacks, s.SwapWhy)
 	}
 	m.pollInPair()
 	m.discardOldWALs()
@@ -23,7 +23,7 @@ func (m *machine) stepFollowing() {
 // short one.
 func (m *machine) pollInPair() {
 	s := &m.s
-	switch armed, _ := s.Armed(); {
+	switch armed := s.whyNotArmed() == None; {
 	case s.RecStatus == Unread:
 		m.pollRecord(0)
 	case armed && s.Phase == Following:
@@ -50,12 +50,12 @@ func (m *machine) fenceIfSuperseded() bool {
 	case !maybeCopy || m.leaderRegained:
 		m.fence(why)
 		return true
-	case s.Why != CopyElsewhere:
-		s.Why = m.whyNotWhole()
+	case s.Lacks != CopyElsewhere:
+		s.Lacks = m.whyNotWhole()
 	}
 	m.pollRecord(s.P.RecordBusy)
 	mine := s.Rec.Survivor.ID == m.self() // else the other member takes the record back
-	if s.EtcdWriteBackoff == 0 && (mine || s.Why != CopyElsewhere) {
+	if s.EtcdWriteBackoff == 0 && (mine || s.Lacks != CopyElsewhere) {
 		m.emit(Action{Kind: Sample})
 	}
 	return true
@@ -115,7 +115,7 @@ func (m *machine) checkDiskCopy() {
 		m.fence(why)
 		return
 	default:
-		s.Why = CopyElsewhere
+		s.Lacks = CopyElsewhere
 		if rec.Survivor.ID == m.self() {
 			// If a read is in flight, this is tried again after the next entry.
 			m.swap(ForUnlockedClaim, takenBack(*rec, m.e.Stamp))
@@ -136,11 +136,11 @@ func (m *machine) stepLeading() {
 	if m.fenceIfSuperseded() {
 		return
 	}
-	s.Why = m.whyNotWhole()
+	s.Lacks = m.whyNotWhole()
 	if m.drain() {
 		return
 	}
-	switch s.Why {
+	switch s.Lacks {
 	case RecordMissing:
 		newPair := o.TokenRead && !o.Token.Present && o.Voters.Count == 2 && o.Voters.Learners == 0
 		if newPair && m.e.RecordID != "" && s.RecordAge == 0 {
@@ -153,10 +153,10 @@ func (m *machine) stepLeading() {
 		m.renewToken()
 		m.discardOldWALs()
 	default:
-		s.ReadForToken = false
+		s.FreshRead = false
 	}
-	if s.SwapWhy != None && (s.Why == None || s.Why == RecordMissing) {
-		s.Why = s.SwapWhy
+	if s.Lacks == None || s.Lacks == RecordMissing {
+		s.Lacks = cmp.Or(s.SwapWhy, s.Lacks)
 	}
 	m.pollInPair()
 }
@@ -172,13 +172,13 @@ func (m *machine) renewToken() {
 	refused := needed && s.TokenAge >= p.ListInterval
 	urgent := (grown || refused || !s.TokenWritten) && s.TokenAge >= p.TokenRenewAfter/6
 	quiet := p.TokenMinEntries == 0 || s.TokenWritten && newEntries < uint64(p.TokenMinEntries)
-	s.ReadForToken = false
+	s.FreshRead = false
 	switch {
 	case quiet && !refused:
 	case s.Obs.Voters.Learners > 0 || !s.Obs.TokenRead: // writeToken would not, so no read helps
 	case !urgent && s.TokenAge < p.TokenRenewAfter-p.TokenRenewAfter/4:
 	case m.e.Kind == RecordRead:
-		s.ReadForToken = true // this read will do, because the generation does not change
+		s.FreshRead = true // this read will do, because the generation does not change
 		m.writeToken()
 	case urgent || s.TokenAge >= 2*p.TokenRenewAfter:
 		m.emit(Action{Kind: ReadRecord})
@@ -195,14 +195,14 @@ func (m *machine) writeToken() {
 	if s.EtcdWriteBackoff > 0 || s.SiteAction != NoAction {
 		return
 	}
-	if m.e.Kind == RecordRead && s.ReadForToken {
-		s.ReadForToken = false
+	if m.e.Kind == RecordRead && s.FreshRead {
+		s.FreshRead = false
 		s.TokenAge = 0
 		m.emit(Action{Kind: WriteToken, Generation: s.Rec.Generation, RecordID: s.Rec.ID})
 		return
 	}
 	if m.emit(Action{Kind: ReadRecord}) {
-		s.ReadForToken = true
+		s.FreshRead = true
 	}
 }
 
@@ -254,7 +254,7 @@ func (m *machine) writeNotes() {
 // discardOldWALs deletes replaced WALs, once the pair is whole.
 func (m *machine) discardOldWALs() {
 	s := &m.s
-	if s.Why == None && s.DiscardedAt != s.Rec.Generation &&
+	if s.Lacks == None && s.DiscardedAt != s.Rec.Generation &&
 		s.Rec.WholeGeneration == s.Rec.Generation {
 		m.emit(Action{Kind: DiscardOldWALs, For: ToChangeData})
 	}

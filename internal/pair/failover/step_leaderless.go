@@ -16,12 +16,13 @@ func (m *machine) stepLeaderless() {
 		return
 	}
 	headStarts := m.headStarts()
-	s.Why = m.precheckClaim()
+	why := m.precheckClaim()
 	due := m.claimIsDue(headStarts)
-	if s.Why == PeerServes && !due {
-		s.Why = NoLeader // after most elections the other member is seen to serve a moment earlier
+	if why == PeerServes && !due {
+		why = NoLeader // after most elections the other member is seen to serve a moment earlier
 	}
-	claimNow := s.Why == None && due && !m.hasOrder() && o.Etcd != EtcdUnreachable
+	s.Why = cmp.Or(why, NoLeader)
+	claimNow := why == None && due && !m.hasOrder() && o.Etcd != EtcdUnreachable
 	if !claimNow {
 		m.pollRecord(p.RecordBusy)
 	}
@@ -41,26 +42,23 @@ func (m *machine) stepLeaderless() {
 		if m.beginLive() || s.ArbiterAction == NoAction && m.stopForClaim(ToStopForClaim) {
 			return
 		}
-		s.Why = NoLeader
-	case s.Why == None:
-		s.Why = NoLeader
-		if headStarts > 0 && s.PeerLost >= p.ClaimAfter {
-			// The other agent may be claiming just now. Then etcd need not be stopped here.
-			m.pollRecord(1)
-		}
+	case why == None && headStarts > 0 && s.PeerLost >= p.ClaimAfter:
+		// The other agent may be claiming just now. Then etcd need not be stopped here.
+		m.pollRecord(1)
 	}
 	// A live claim that can be made ends the outage without a restart, so it is waited for (P30).
-	awaitsLive := p.Live && s.Fallback == NoFallback && s.Why == NoLeader && o.Voters.Count == 2
+	mayClaim := (why == None || why == NoLeader) && !m.hasOrder()
+	awaitsLive := p.Live && s.Fallback == NoFallback && mayClaim && o.Voters.Count == 2
 	restartDue := !awaitsLive && s.streamsAreStuck()
 	if restartDue && m.restart(ToRestart) {
 		s.PeerGone = false // so it happens once for each partition
 		return
 	}
 	if s.WALCheck != None && s.WALCheck != ApplyingLog && s.LocalRetryBackoff == 0 {
-		s.WALCheck = notRun // what was in the way may be gone
+		s.WALCheck = DataUnchecked // what was in the way may be gone
 	}
 	halfway := 2*max(s.NoLeader, s.PeerLost, s.flappedFor()) >= p.ClaimAfter
-	if s.WALCheck == notRun && (halfway || restartDue) && s.LacksQuorum() {
+	if s.WALCheck == DataUnchecked && (halfway || restartDue) && s.LacksQuorum() {
 		m.emit(Action{Kind: PrereadWAL})
 	}
 	// Find out whether the other member leads without this one (P12). A member whose etcd is down asks
@@ -190,9 +188,7 @@ func (m *machine) stepBlank() {
 	s.Why = DiskBlank
 	switch s.RecStatus {
 	case Absent:
-		if m.release(Action{Empty: true}) {
-			m.enter(Releasing)
-		}
+		m.allowStart(Action{Empty: true})
 	case Readable:
 		if s.Obs.JoinsExisting && s.ListAge >= s.P.ListInterval {
 			m.pollList() // somebody may have added a learner for this site
@@ -210,15 +206,15 @@ func (m *machine) precheckClaim() Reason {
 		return why
 	}
 	switch {
-	case s.WALCheck != None && s.WALCheck != notRun:
+	case s.WALCheck != None && s.WALCheck != DataUnchecked:
 		return s.WALCheck
 	case s.StopWait > 0 || (s.StopVer.Exists() && s.StopStart == o.StartID &&
 		s.StopVer == s.RecordVersion):
-		if s.WALCheck == notRun && s.Refused == None { // as after a claim that has succeeded
+		if s.WALCheck == DataUnchecked && s.Refused == None { // as after a claim that has succeeded
 			return NoLeader
 		}
 		return cmp.Or(s.Refused, RateLimited)
-	case s.WALCheck == notRun:
+	case s.WALCheck == DataUnchecked:
 		return NoLeader
 	}
 	return None

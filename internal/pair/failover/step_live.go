@@ -13,7 +13,6 @@ func (m *machine) beginLive() bool {
 	case !s.P.Live || s.Fallback != NoFallback:
 		return false
 	case o.Etcd == EtcdHasLeader && s.Downtime < m.outageWait(m.headStarts())+s.P.liveGrace():
-		s.Why = NoLeader
 		return true
 	case o.Etcd == EtcdHasLeader, o.Voters.Count == 0:
 		s.Fallback = FallbackSilent
@@ -22,12 +21,11 @@ func (m *machine) beginLive() bool {
 		s.Fallback = FallbackVersion
 		return false
 	case s.SiteAction != NoAction || s.ArbiterAction != NoAction:
-		s.Why = NoLeader
 		return true
 	}
 	s.Section = LiveClaim
 	m.enter(Deciding)
-	s.ReadUnderLocks = m.emit(Action{Kind: ReadRecord})
+	s.FreshRead = m.emit(Action{Kind: ReadRecord})
 	return true
 }
 

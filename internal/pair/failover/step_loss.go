@@ -19,9 +19,7 @@ func (m *machine) stopOnLoss() bool {
 	if !confirmedLoss || !s.loserStaysDown() || m.refusal(ToStopOnLoss) != None {
 		return false
 	}
-	m.fenceRemoved()
-	s.Why = StoppedOnLoss
-	s.Fence.Temporary = true
+	m.fenceRemoved(StoppedOnLoss)
 	return true
 }
 
@@ -38,8 +36,8 @@ func (s *State) loserStaysDown() bool {
 }
 
 // fenceRemoved keeps down the etcd of a member that the survivor has removed.
-func (m *machine) fenceRemoved() {
-	m.fence(Overridden)
+func (m *machine) fenceRemoved(why Reason) {
+	m.fence(why)
 	m.s.Fence.Optional = !m.s.mayLeadAlone()
 }
 
@@ -60,12 +58,7 @@ func (m *machine) unlockIfHalted() bool {
 	if !s.Fence.Optional || s.Obs.StartState != StartStopped {
 		return false
 	}
-	if !m.release(Action{Halted: true}) {
-		return false
-	}
-	s.Fence = Fence{}
-	m.enter(Releasing)
-	return true
+	return m.allowStart(Action{Halted: true})
 }
 
 // AwaitsLock says whether an announced start of etcd should wait, because this agent is about to

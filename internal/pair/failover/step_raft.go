@@ -132,9 +132,14 @@ func (m *machine) restart(op Operation) bool {
 	return m.emit(Action{Kind: Restart, For: op, Repair: m.refusal(ToChangeData) == None})
 }
 
-// release gives the locks back, and lets etcd start with the right voters. Nothing refuses that.
+// release gives the locks back, and lets etcd start with the right voters. Nothing refuses that. It
+// is the one way out of a fence.
 func (m *machine) release(a Action) bool {
 	a.Kind = Release
 	a.Repair = m.refusal(ToChangeData) == None
-	return m.emit(a)
+	if !m.emit(a) {
+		return false
+	}
+	m.s.Fence = Fence{}
+	return true
 }

@@ -10,9 +10,6 @@ func (m *machine) stepLost() {
 		return
 	}
 	m.pollRecord(s.P.RecordBusy)
-	if s.Why == None {
-		s.Why = NamedOther
-	}
 	if s.ListAge >= s.P.ListInterval && s.JoinWait == 0 {
 		m.pollList()
 	}
@@ -47,6 +44,7 @@ func (m *machine) onListed() {
 		}
 		return
 	}
+	wasSilent := !s.List.OK
 	s.List = l
 	s.Promotion.leave(PromotionPending)
 	if l.Self != ListedVoter {
@@ -59,7 +57,7 @@ func (m *machine) onListed() {
 	}
 	switch l.Self {
 	case ListedVoter:
-		s.Removed = false
+		s.Removal = NotRemoved
 		switch s.Phase {
 		case CatchingUp, Promoting:
 			// Promoted. The own list will say so as soon as it is applied here.
@@ -67,13 +65,10 @@ func (m *machine) onListed() {
 		case Joining, Lost:
 			// It is a voter, again or still, and waits for its leader and its token.
 			m.enter(m.waitingPhase())
-			s.Why = s.Fence.Why
-			if s.Why == None || s.Fence.Temporary {
-				s.Why = m.waitingReason()
-			}
+			s.Why = cmp.Or(s.Fence.Why, NamedOther)
 		}
 	case ListedLearner:
-		s.Removed = false
+		s.Removal = NotRemoved
 		switch {
 		case m.mustBeginAnew():
 			// A learner that lost its log would break what it has told the leader. So it needs another ID.
@@ -83,15 +78,13 @@ func (m *machine) onListed() {
 				s.Why = StartFailed
 			}
 		case s.Phase == CatchingUp:
-			if s.Why == SurvivorSilent {
+			if wasSilent {
 				s.Why = CatchingUpLog
 			}
 		case s.Locked:
 			// The WAL carries the new ID already, whatever the reply to Rewrite said:
 			// these data cannot lead any more.
-			s.Fence = Fence{}
-			m.release(Action{})
-			m.enter(Releasing)
+			m.allowStart(Action{})
 		case s.Fence.Held(): // the locks are being taken
 		default:
 			m.enter(CatchingUp) // a promotion has not happened, so compare again
@@ -113,7 +106,7 @@ func (m *machine) onListed() {
 				return
 			}
 		} else {
-			s.Removed = true
+			s.Removal = max(s.Removal, RemovalListed)
 		}
 		m.beginRejoin()
 	}
@@ -133,7 +126,7 @@ func (m *machine) mustBeginAnew() bool {
 // pair's cluster ID. A member that was really removed has that in its log, and cannot claim (P12).
 func (m *machine) forgetUnclaimedRemoval() {
 	if m.s.facts().removedByHand() {
-		m.s.Removed = false
+		m.s.Removal = NotRemoved
 	}
 }
 
@@ -160,13 +153,7 @@ func (m *machine) waitingReason() Reason {
 	if m.s.Fence.Held() && m.s.founded() {
 		return Founded
 	}
-	if m.s.Fence.Held() && m.s.Fence.Temporary {
-		return StoppedOnLoss
-	}
-	if m.s.Fence.Held() {
-		return Overridden
-	}
-	return NamedOther
+	return cmp.Or(m.s.Fence.Why, NamedOther)
 }
 
 // beginRejoin adds this site to the survivor's member list as a learner, unless a rule forbids it
@@ -174,7 +161,7 @@ func (m *machine) waitingReason() Reason {
 // this site is adopted.
 func (m *machine) beginRejoin() {
 	s, l := &m.s, &m.s.List
-	if s.Phase == Fenced && (!s.Locked || s.Fence.Why != Overridden) {
+	if s.Phase == Fenced && (!s.Locked || !s.Fence.endsWithRejoin()) {
 		s.ListAge = s.P.ListInterval // no rejoin is allowed yet; read the list again as soon as one is
 		return
 	}
@@ -189,11 +176,10 @@ func (m *machine) beginRejoin() {
 	if why := m.refusal(ToRejoin); why != None {
 		leftAlone := s.Obs.StartState == StartStopped && !s.mayLeadAlone()
 		if why == Drained && !m.endHandOver() && !s.Fence.Held() && !leftAlone {
-			m.fenceRemoved() // or the removed etcd would crash-loop for days
+			m.fenceRemoved(Overridden) // or the removed etcd would crash-loop for days
 		}
-		reported := m.reportedRefusal(why)
 		m.enter(m.waitingPhase())
-		s.Why = reported
+		s.Why = m.reportedRefusal(why)
 		if why == NotConfirmed || why == NamedOther || why == RemovedByHand { // the record may be stale
 			m.emit(Action{Kind: ReadRecord})
 		}
@@ -201,7 +187,7 @@ func (m *machine) beginRejoin() {
 	}
 	if s.Obs.StartState != StartAllowed { // etcd may come back with other URLs, or under repair (P27)
 		if !s.Fence.Held() && s.mayLeadAlone() {
-			m.fenceRemoved()
+			m.fenceRemoved(Overridden)
 		}
 		m.enter(m.waitingPhase())
 		s.Why = EtcdDown
@@ -226,17 +212,15 @@ func (m *machine) beginRejoin() {
 	}
 }
 
-// reportedRefusal is what the status says of a refused rejoin. A claim comes before the removal, so
-// only a record that was read after the list can show that there was none.
+// reportedRefusal is what the status says of a refused rejoin.
 func (m *machine) reportedRefusal(why Reason) Reason {
 	s := &m.s
-	readSince := s.Why == RecordUnread && s.ArbiterAction == NoAction || s.Why == RemovedByHand
 	switch {
 	case why == NamedOther:
 		return m.waitingReason()
 	case why == RemovedByHand && s.RecStatus != Readable:
 		return s.RecStatus.Reason()
-	case why == RemovedByHand && !readSince:
+	case why == RemovedByHand && s.Removal != RemovalLookedUp:
 		return RecordUnread
 	}
 	return why
@@ -286,8 +270,8 @@ func (m *machine) onRecordPreparing() {
 	if s.SiteAction != NoAction || !s.Locked {
 		return
 	}
-	if !s.ReadUnderLocks {
-		s.ReadUnderLocks = m.emit(Action{Kind: ReadRecord})
+	if !s.FreshRead {
+		s.FreshRead = m.emit(Action{Kind: ReadRecord})
 		return
 	}
 	if why := m.refusal(ToRejoin); why != None && s.RecStatus == Readable {
@@ -352,8 +336,7 @@ func (m *machine) onRewritten() {
 		s.OldData = SetAside
 	}
 	s.TokenKnown = true
-	s.Fence = Fence{} // these data cannot lead any more
-	m.release(Action{})
+	m.release(Action{}) // these data cannot lead any more
 }
 
 // abortRejoin releases the locks, unless etcd has to stay down. The next poll of the member list
@@ -386,13 +369,11 @@ func (m *machine) abortRejoin(why Reason) {
 func (m *machine) finishPreparing() {
 	s := &m.s
 	if s.NewID == 0 {
-		why := s.Why
-		m.enter(Lost)
-		s.Why = why
+		s.Phase = Lost // with the reason for which it was aborted
 		return
 	}
 	// From here on the local WAL carries the new ID; the next tick says so.
-	s.Removed = false
+	s.Removal = NotRemoved
 	s.NewID = 0
 	s.Promotion = NotCompared
 	m.enter(CatchingUp)
@@ -416,7 +397,7 @@ func (m *machine) stepCatchingUp() {
 		}
 	case s.Promotion == PromotionPending:
 		m.pollList() // a member that was promoted is not compared again (F6)
-	case s.HashWait > 0: // each comparison hashes the survivor's database
+	case s.JoinWait > 0: // each comparison hashes the survivor's database
 	default:
 		s.Promotion = NotCompared
 		m.emit(Action{Kind: Compare, ID: m.self()})
@@ -451,13 +432,13 @@ func (m *machine) onCompared() {
 	case m.e.Outcome != Done:
 		if why == NotKeepingUp {
 			s.Why = why
-		} else if s.Why != SurvivorSilent {
+		} else if s.List.OK {
 			s.Why = CatchingUpLog
 		}
 		m.pollList() // the survivor may have removed this learner
 	case !m.e.Equal:
 		s.Why = HashDiffers
-		s.HashWait = s.P.MinRun / 4
+		s.JoinWait = s.P.MinRun / 4
 		m.pollList()
 	case why != None:
 		s.Promotion = HashesEqual

@@ -17,11 +17,10 @@ func (m *machine) beginStartCheck() {
 func (m *machine) finishStartCheck() {
 	why := m.whyOutdated()
 	if why == None {
-		m.allowStart()
+		m.allowStart(Action{})
 		return
 	}
-	m.enter(Fenced)
-	m.keepDown(why)
+	m.fence(why)
 }
 
 // whyOutdated returns why the data under the locks must not serve, or None. Where that is not
@@ -46,14 +45,6 @@ func (m *machine) whyOutdated() Reason {
 		return RolledBack
 	}
 	return m.whyOverridden()
-}
-
-// allowStart ends a critical section that was no claim, and so causes no back-off.
-func (m *machine) allowStart() {
-	s := &m.s
-	s.Fence = Fence{}
-	m.release(Action{})
-	m.enter(Releasing)
 }
 
 // founded says whether etcd has made a new cluster of one member where a member of the record's

@@ -42,13 +42,13 @@ func TestSwapAnsweredInSection(t *testing.T) {
 		s := representative(c.phase)
 		s.ArbiterAction = Swap
 		s.Purpose = ForRaftNote
-		s.ReadUnderLocks = false
+		s.FreshRead = false
 		s.Locked = c.locked
 		if !c.locked {
 			s.SiteAction = Stop
 		}
 		s, acts := Step(s, Event{Kind: Swapped, Outcome: Done})
 		same(t, c.phase.String()+": a read", asks(acts, ReadRecord), c.locked)
-		same(t, c.phase.String()+": it counts for the section", s.ReadUnderLocks, c.locked)
+		same(t, c.phase.String()+": it counts for the section", s.FreshRead, c.locked)
 	}
 }

@@ -3,8 +3,9 @@ package failover
 // mayPrefer says whether this member leads a pair in which a transfer by weight would be safe from
 // a loss right after it (P32).
 func (m *machine) mayPrefer() bool {
-	armed, _ := m.s.Armed()
-	return armed && m.s.Phase == Leading && m.s.Obs.PeerArmed && m.refusal(ToPrefer) == None
+	s := &m.s
+	bothArmed := s.Phase == Leading && s.whyNotArmed() == None && s.Obs.PeerArmed
+	return bothArmed && m.refusal(ToPrefer) == None
 }
 
 // followWeights gives the leadership to the other member if it has the higher weight. The wait

@@ -188,7 +188,7 @@ func representative(p Phase) State {
 	}
 	loser := func() {
 		s.Rec = recordOf(idB, "theirs")
-		s.HighestGeneration, s.Removed = 4, true
+		s.HighestGeneration, s.Removal = 4, RemovalListed
 		s.List = joinable()
 	}
 	switch p {
@@ -207,7 +207,7 @@ func representative(p Phase) State {
 	case Stopping:
 		s.NoLeader = 20
 	case Deciding:
-		s.Locked, s.ReadUnderLocks = true, true
+		s.Locked, s.FreshRead = true, true
 	case Claiming:
 		s.Locked, s.Data, s.LastClaim = true, baseData(), mine
 	case Appending, Rechecking:
@@ -217,7 +217,7 @@ func representative(p Phase) State {
 		s.Locked = true
 	case Fenced:
 		loser()
-		s.Locked, s.Fence.Why, s.Why, s.LastClaim, s.Removed = true, Overridden, Overridden, mine, false
+		s.Locked, s.Fence.Why, s.Why, s.LastClaim, s.Removal = true, Overridden, Overridden, mine, NotRemoved
 		s.Obs = obsOf(EtcdUnreachable)
 	case Lost:
 		loser()
@@ -226,10 +226,10 @@ func representative(p Phase) State {
 		loser()
 	case Preparing:
 		loser()
-		s.Locked, s.NewID, s.ReadUnderLocks = true, idC, true
+		s.Locked, s.NewID, s.FreshRead = true, idC, true
 	case CatchingUp, Promoting:
 		loser()
-		s.Removed = false
+		s.Removal = NotRemoved
 		s.Obs = obsOf(EtcdHasLeader)
 		s.Obs.Member, s.Obs.Leader, s.Obs.Learner, s.Obs.Voters = idC, idB, true, Voters{Count: 1, IDs: [2]uint64{idB}, Learners: 1}
 		s.Tok = Token{}

@@ -42,11 +42,9 @@ type Timers struct {
 	StopWait uint32
 	// RestartWait delays the next restart for Raft's voters after one, in case that it did not help.
 	RestartWait uint32
-	// JoinWait delays the next attempt to rejoin after one that failed.
+	// JoinWait delays the next step of a rejoin after one that failed. Each of them costs the survivor
+	// a membership change, or a hash of its database.
 	JoinWait uint32
-	// HashWait delays the next comparison after the hashes differed, because each comparison hashes
-	// the survivor's database.
-	HashWait uint32
 	// HoldDown delays the promotion after frequent losses: the hold-down (F35).
 	HoldDown uint32
 	// EtcdWriteBackoff delays the next token write after one that failed. The steps of a drain and the
@@ -73,7 +71,7 @@ func (m *machine) advanceTimers() {
 	}
 	s.Flapping = s.Flapping.after(o, o.StartID != s.Obs.StartID, n, p)
 	if o.StartID != s.Obs.StartID {
-		s.WALCheck = notRun // another etcd may have another log to work through
+		s.WALCheck = DataUnchecked // another etcd may have another log to work through
 	}
 	s.Obs = o
 	s.RaftPast = s.RaftPast.after(&o)
@@ -84,7 +82,7 @@ func (m *machine) advanceTimers() {
 		s.PeerBack = 0
 		s.WasLeader = o.Leader == o.Member
 		if !s.flaps() { // a large WAL is not read within one short outage
-			s.WALCheck = notRun
+			s.WALCheck = DataUnchecked
 		}
 		s.TokenStale = s.TokenStale || o.Voters.Count > 2
 	case s.LacksQuorum():
@@ -139,7 +137,6 @@ func (m *machine) advanceTimers() {
 	s.EtcdWriteBackoff = down(s.EtcdWriteBackoff)
 	s.LocalRetryBackoff = down(s.LocalRetryBackoff)
 	s.SwapWait = down(s.SwapWait)
-	s.HashWait = down(s.HashWait)
 	s.UpdateURLsBackoff = down(s.UpdateURLsBackoff)
 	if o.Etcd == EtcdNoLeader || o.Etcd == EtcdHasLeader {
 		s.StopWait = down(s.StopWait)
