@@ -75,7 +75,7 @@ func (o *initOptions) settings() setting.Set {
 		setting.Bool(&o.yes, "yes",
 			"with --rebind: replace an invalid value even if it may not be this pair's record").Typed(),
 		setting.Text(&o.oldArbiter, "old-arbiter",
-			"`URL` of the record that the pair is bound to, if it can still be read").
+			"`URL` of the record that the pair leaves, if it can still be read: it is retired").
 			Normalize(stores.Normalize),
 		timeoutSetting(&o.timeout, "give up after this `TIME`"),
 		setting.Bool(&o.json, "json", "print one JSON object"),
@@ -127,6 +127,14 @@ func (o *initOptions) run(c *cli.Context) error {
 	if err != nil {
 		return initError(err)
 	}
+	switch {
+	case res.RetireErr != nil:
+		fmt.Fprintf(c.App.ErrWriter, "warning: the old record is not retired: %s\n"+
+			"run this command again when its store responds, and until then force no claim there\n",
+			ui.OneLine(res.RetireErr.Error()))
+	case res.Retired:
+		fmt.Fprintln(c.App.ErrWriter, "the old record is retired")
+	}
 	if o.json {
 		return ui.PrintJSON(c.App.Writer, res)
 	}
@@ -135,8 +143,12 @@ func (o *initOptions) run(c *cli.Context) error {
 		what = "the survivor " + res.Member
 	}
 	if !res.Token {
-		_, err = fmt.Fprintf(c.App.Writer, "%s is bound to the record %s already; nothing was changed\n",
-			what, res.RecordID)
+		unchanged := "; nothing was changed"
+		if res.Retired {
+			unchanged = ""
+		}
+		_, err = fmt.Fprintf(c.App.Writer, "%s is bound to the record %s already%s\n",
+			what, res.RecordID, unchanged)
 		return err
 	}
 	_, err = fmt.Fprintf(c.App.Writer, "%s is bound to the record %s, from generation %d on\n",

@@ -32,6 +32,7 @@ type Flags struct {
 	ListenHTTPURLs   []string      // --listen-client-http-urls
 	Heartbeat        time.Duration // --heartbeat-interval
 	Election         time.Duration // --election-timeout
+	SnapshotCount    uint64        // --snapshot-count; zero: the default of etcd's version
 
 	ClientURLs         []string // --advertise-client-urls; empty: not given
 	ClientTLS, PeerTLS TLS
@@ -106,7 +107,7 @@ func isKnownFlag(name string) bool {
 	case "name", "data-dir", "wal-dir", "initial-advertise-peer-urls", "initial-cluster",
 		"listen-client-urls", "listen-peer-urls", "heartbeat-interval", "election-timeout", "config-file",
 		"initial-cluster-state", "discovery", "discovery-srv", "discovery-endpoints",
-		"advertise-client-urls", "listen-client-http-urls":
+		"advertise-client-urls", "listen-client-http-urls", "snapshot-count":
 		return true
 	}
 	return boolFlags[name] || isTLSFlag(name)
@@ -256,6 +257,12 @@ func (s rawFlags) flags() (Flags, error) {
 				f.Cluster = map[string][]string{}
 			}
 			f.Cluster[name] = append(f.Cluster[name], url)
+		}
+	}
+	if v := s["snapshot-count"]; v != "" {
+		var err error
+		if f.SnapshotCount, err = strconv.ParseUint(v, 0, 64); err != nil {
+			errs = append(errs, fmt.Errorf("snapshot-count: %q is not a number", v))
 		}
 	}
 	f.Advertises = s["initial-advertise-peer-urls"] != ""

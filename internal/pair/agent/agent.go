@@ -180,6 +180,7 @@ func (a *Agent) startWorkers(running, lifetime context.Context) {
 	}
 	if cfg.Mode == daemon.Enforce {
 		g.Go(func() { a.serveDigests(ctx) })
+		g.Go(func() { a.provokeSnapshots(ctx) })
 	}
 	if cfg.Scratch != nil && cfg.Mode != daemon.Off {
 		a.poller.SetStoreState(a.storeAtStart())

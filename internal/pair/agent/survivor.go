@@ -283,5 +283,10 @@ func (a *Agent) learnClientURLs(ctx context.Context) {
 		a.log.Debug("request to the other member's peer port failed", zap.Error(err))
 		return
 	}
-	a.poller.LearnFromList(ms)
+	// A lone member that the record does not name may be a cluster that was restored at that address.
+	if rec := a.search.record.Load(); len(ms) > 1 || rec != nil && isOnly(ms, rec.Survivor.ID) {
+		a.poller.LearnFromList(ms)
+	}
 }
+
+func isOnly(ms []etcdapi.Member, id uint64) bool { return len(ms) == 1 && ms[0].ID == id }

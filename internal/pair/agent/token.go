@@ -12,6 +12,7 @@ import (
 	"twok/arbiter"
 	etcdapi "twok/internal/etcd/api"
 	"twok/internal/pair/failover"
+	"twok/internal/pair/member"
 	pairtoken "twok/internal/pair/token"
 )
 
@@ -46,7 +47,7 @@ func (a *Agent) writeToken(ctx context.Context, act failover.Action, e *failover
 }
 
 // sample takes an applied position of this member with its entry's term (P10, P16), and the pair
-// token that it has applied by then. The write in between makes sure that the index was applied
+// token and the voters that it has applied by then. The write in between makes sure that the index was applied
 // after the term was, and that a pair has committed an entry now.
 func (a *Agent) sample(ctx context.Context, e *failover.Event) error {
 	c := a.local
@@ -69,10 +70,14 @@ func (a *Agent) sample(ctx context.Context, e *failover.Event) error {
 	if err != nil {
 		return fail(err)
 	}
+	list, err := c.MemberList(ctx, clientv3.WithSerializable())
+	if err != nil {
+		return fail(err)
+	}
 	self := st1.Header.MemberId
 	switch {
 	case st1.Leader == 0 || st2.Leader != st1.Leader ||
-		by != self || get.Header.MemberId != self:
+		by != self || get.Header.MemberId != self || list.Header.MemberId != self:
 		return setOutcome(e, errors.New("confirmation: the leader is changing"))
 	case st1.RaftTerm != st2.RaftTerm || st2.RaftAppliedIndex <= st1.RaftAppliedIndex:
 		// Terms never fall: equal at both ends means equal in between, and the index
@@ -81,12 +86,13 @@ func (a *Agent) sample(ctx context.Context, e *failover.Event) error {
 	}
 	e.Position = arbiter.Position{Index: st2.RaftAppliedIndex, Term: st2.RaftTerm}
 	e.Token = pairtoken.OfThisCluster(get)
+	e.Voters = failover.VotersOf(member.Configuration(etcdapi.Listed(list.Members)))
 	return setOutcome(e, nil)
 }
 
 // writeEntry has an entry committed, and returns the member that answered. An etcd with a NOSPACE
 // alarm still takes a delete, so its survivor can confirm, and the other member can rejoin.
-func writeEntry(ctx context.Context, c *clientv3.Client) (member uint64, err error) {
+func writeEntry(ctx context.Context, c *clientv3.Client) (by uint64, err error) {
 	put, err := c.Put(ctx, etcdapi.NudgeKey, arbiter.NewNonce())
 	if err == nil {
 		return put.Header.MemberId, nil

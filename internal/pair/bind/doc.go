@@ -18,13 +18,14 @@
 //
 // # Invariants
 //
-//  1. Init takes over an existing record in two cases only. The record is of this cluster and was
-//     never used, as an interrupted Init leaves it. Or the record is of this pair, no agent can
+//  1. Init takes over an existing record in two cases only. The record is of this cluster, and is
+//     retired or was never used, as an interrupted Init leaves it. Or the record is of this pair, no agent can
 //     use it any more, and the caller asks to replace it. Garbage counts as this pair's if it holds
 //     the pair's record ID, or if the caller says so.
 //  2. A token of another record is replaced only if the caller asks for it.
 //  3. Between the writes of record and token, nobody may claim by the new record. Claims by the old
 //     record work as before. A member with the new token in its log, applied or not, may not claim
 //     by the old record (P4). A member without that token lacks no acknowledged write.
-//  4. After any interruption, another Init completes the work or says that it is done.
+//  4. Only a record that the pair has left is retired, and only for one that it is bound to.
+//  5. After any interruption, another Init completes the work or says that it is done.
 package bind

@@ -63,6 +63,9 @@ type Result struct {
 	Repaired   bool   `json:"repaired"` // in place of a record that could not be used any more
 	Token      bool   `json:"token_written"`
 	Before     string `json:"bound_before"` // the record ID that the data named; empty: none
+	// Retired says that the record in Options.Old is retired by now, and RetireErr why it is not.
+	Retired   bool  `json:"old_retired"`
+	RetireErr error `json:"-"`
 }
 
 // attempts is how often a write is tried if the record, the token or the term changes meanwhile.
@@ -73,11 +76,17 @@ const attempts = 5
 // not: call it again.
 func Init(ctx context.Context, o Options) (res Result, err error) {
 	for range attempts {
-		// After a conflict all is read again: the pair's agents may have created the record.
+		// All is read again after a conflict, because the pair's agents may have created the record.
+		// So it is if the pair has ended under the token's write, which the survivor may commit.
 		res, err = initOnce(ctx, o)
-		if !errors.Is(err, arbiter.ErrConflict) {
+		pairEnded := res.RecordID != "" && errors.Is(err, pairtoken.ErrNotAPair)
+		if !errors.Is(err, arbiter.ErrConflict) && !pairEnded {
 			break
 		}
+	}
+	if err == nil && o.Old != nil {
+		named := func(string) bool { return true } // by the caller
+		res.Retired, res.RetireErr = Retire(ctx, o.Old, o.Register, res.RecordID, named)
 	}
 	return res, err
 }
@@ -101,7 +110,7 @@ func initOnce(ctx context.Context, o Options) (res Result, err error) {
 	if err != nil {
 		return res, err
 	}
-	if v.Exists() && !b.unusable && res.Before == rec.ID {
+	if v.Exists() && !b.unusable && res.Before == rec.ID && !b.missedTakeover(rec) {
 		res.RecordID = rec.ID
 		res.Generation = rec.Generation
 		return res, nil // done already
@@ -145,6 +154,12 @@ type binder struct {
 
 	stored   []byte // what the register holds
 	unusable bool   // no agent can use that value, so it may be replaced
+}
+
+// missedTakeover says whether the record was made for a pair, of which one member has taken over by
+// the former record before the token was written. The move is then made again, for that survivor.
+func (b *binder) missedTakeover(rec arbiter.Record) bool {
+	return b.Rebind && b.alone && rec.Survivor.ID == 0 && !failover.WasUsed(rec)
 }
 
 // connect connects to the member that leads, and checks its linearizable list.
@@ -309,7 +324,7 @@ func (b *binder) nextRecord(ctx context.Context, rec arbiter.Record, v arbiter.V
 		b.move.Applied = applied
 	}
 	switch {
-	case !v.Exists(), b.unusable:
+	case !v.Exists(), b.unusable, failover.IsRetired(rec):
 	case b.move.Fits(rec):
 		return rec, nil
 	case failover.WasUsed(rec):

@@ -53,7 +53,7 @@ const (
 	Promote
 
 	// Sample writes an entry through this member. It returns an applied position at or after that
-	// entry, with its term (P10, P16), and this member's token. Answer: Sampled.
+	// entry, with its term (P10, P16), and then this member's token and voters. Answer: Sampled.
 	Sample
 	// WriteToken writes the pair token of Generation for RecordID by P14. Answer: TokenWritten.
 	WriteToken
@@ -254,6 +254,7 @@ type Event struct {
 
 	Equal    bool             // Compared with Done: the hashes were equal
 	Position arbiter.Position // Sampled
+	Voters   Voters           // Sampled
 	Token    Token            // TokenWritten, Sampled, with Done: what this member has applied
 
 	Stamp    Stamp  // a fresh nonce and the clock

@@ -81,7 +81,6 @@ func TestTokenWritten(t *testing.T) {
 		{"missing", func(s *State) { s.Obs.Token = Token{} }, true},
 		{"bad", func(s *State) { s.Obs.Token.Bad = true }, true},
 		{"older", func(s *State) { s.Obs.Token.Generation = 2 }, true},
-		{"misnamed", func(s *State) { s.Obs.Token.Members[1] = idC }, true},
 		{"written in a doubtful term", func(s *State) { s.TokenStale = true }, true},
 		{"of another record", func(s *State) { s.Obs.Token.RecordID = "other" }, false},
 		{"newer than the record", func(s *State) { s.Obs.Token.Generation = 4 }, false},

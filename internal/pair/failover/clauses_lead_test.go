@@ -81,7 +81,7 @@ func leaderClauses(rec editRecord, none, led, follows, lone Obs, mine, theirs ar
 	segs := func(age uint32, now, then uint64) (func(s *State), Obs) {
 		o := led
 		o.Segment = now
-		return func(s *State) { sinks(age, 91)(s); s.TokenSeg, s.Obs.Segment = then, now }, o
+		return func(s *State) { sinks(age, 91)(s); s.ProofSegment, s.Obs.Segment = then, now }, o
 	}
 	segments := func(name string, age uint32, now, then uint64, read bool) {
 		edit, o := segs(age, now, then)

@@ -49,6 +49,7 @@ type Data struct {
 	// NeedsNobody says that this member is the only voter at the end of its log, and that the saved
 	// hard state commits every membership change. Such an etcd elects itself.
 	NeedsNobody bool
+	Writes      Writes
 }
 
 // reaches says whether the log still has every entry after the index since.

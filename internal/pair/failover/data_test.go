@@ -11,6 +11,7 @@ func TestKeepLog(t *testing.T) {
 	rec := func() arbiter.Record {
 		r := baseRecord()
 		r.Generation, r.Survivor = 5, arbiter.Member{ID: idA}
+		r.ClaimEnd = arbiter.Position{Index: 120, Term: 6}
 		r.History[0] = arbiter.HistoryEntry{First: 2, Last: 3, Survivor: idB, Fork: arbiter.Position{Index: 10, Term: 2}}
 		r.History[1] = arbiter.HistoryEntry{First: 4, Last: 5, Survivor: idA, Fork: arbiter.Position{Index: 97, Term: 6}}
 		return r
@@ -30,6 +31,7 @@ func TestKeepLog(t *testing.T) {
 		{"base", func(*arbiter.Record, *Data) {}, None},
 		{"applied at the fork", func(_ *arbiter.Record, d *Data) { d.Applied = 97 }, RolledBack},
 		{"commit at the fork", func(_ *arbiter.Record, d *Data) { d.Commit = 97 }, RolledBack},
+		{"committed in a later term", func(_ *arbiter.Record, d *Data) { d.Writes.CommitTerm = 7 }, Overridden},
 		{"fork unknown", func(r *arbiter.Record, _ *Data) { r.History[1].Fork = arbiter.Position{} }, RolledBack},
 		{"two forks, the first counts", func(r *arbiter.Record, d *Data) {
 			r.History[1] = arbiter.HistoryEntry{First: 4, Last: 4, Survivor: idA, Fork: arbiter.Position{Index: 96, Term: 6}}

@@ -42,8 +42,8 @@ func asDrain(rec arbiter.Record) arbiter.Record {
 func leftByDrain(rec arbiter.Record, d Data) bool {
 	e, _ := rec.Newest()
 	t := d.Token
-	return IsDrain(e) && e.Survivor != d.Member && t.Present && t.RecordID == rec.ID &&
-		t.Generation+1 == e.First
+	lastClaim := IsDrain(e) && e.Survivor != d.Member && t.isFor(&rec) && t.Generation+1 == e.First
+	return lastClaim && !wentOn(rec, d)
 }
 
 // removedByRaft says whether the only claim since these data were part of the pair appended

@@ -185,10 +185,10 @@ func nameGround(rec arbiter.Record, d Data) Reason {
 	case rec.WholeGeneration == rec.Generation && !holdsToken(rec, d):
 		return WholeUnknown
 	}
-	// Since the claim, or this generation's token if it is younger. The claim's own
-	// append removed everybody at once.
-	since := rec.ClaimEnd.Index
-	if t := d.Token; t.Present && t.RecordID == rec.ID && t.Generation == rec.Generation {
+	// Since the voters were last known: the claim's append removed everybody at once, the member was
+	// alone when it confirmed, and this generation's token names a pair.
+	since := max(rec.ClaimEnd.Index, rec.Confirmed.Index)
+	if d.Token.isFor(&rec) && d.Token.Generation == rec.Generation {
 		since = max(since, d.TokenIndex)
 	}
 	if !d.reaches(since) {
@@ -219,7 +219,7 @@ func KeepLog(rec arbiter.Record, d Data) Reason {
 		return DataInconsistent
 	case d.Confs.Unknown:
 		return UnknownConfChange
-	case removedByRaft(rec, d):
+	case removedByRaft(rec, d) && !wentOn(rec, d):
 		return None
 	case d.Confs.AnyAlone:
 		return Overridden
@@ -245,6 +245,9 @@ func KeepLog(rec arbiter.Record, d Data) Reason {
 			return RolledBack
 		}
 		g = h.Last + 1
+	}
+	if wentOn(rec, d) { // in a later term, below the fork
+		return Overridden
 	}
 	return None
 }

@@ -252,6 +252,7 @@ func TestKeepLogAcrossForce(t *testing.T) {
 		t.Errorf("%s", got)
 	}
 	r.History[1].Forced = false
+	r.ClaimEnd = arbiter.Position{Index: 499, Term: 5}
 	if got := KeepLog(r, d); got != None {
 		t.Errorf("an ordinary claim: %s", got)
 	}

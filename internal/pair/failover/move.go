@@ -1,7 +1,7 @@
 package failover
 
 import (
-	"slices"
+	"cmp"
 
 	"twok/arbiter"
 )
@@ -40,6 +40,23 @@ func (m Move) TokenGeneration(rec arbiter.Record) uint64 {
 	}
 	return rec.Generation
 }
+
+// retiredReason marks the record that Retired makes. Every release keeps that text.
+const retiredReason = "the pair has moved to another record"
+
+// Retired is what takes the place of a record that a pair has left (P3). It has an ID that no token
+// names, so no release claims by it, forced or not. It repeats whom the present record names, so
+// that a member which was left out of the move stops, and rejoins (P16).
+func Retired(present arbiter.Record, id string, st Stamp) arbiter.Record {
+	rec := Resume(Undrain(present, st), st)
+	rec.ID = id
+	rec.Reason = retiredReason
+	rec.Confirmed = cmp.Or(rec.Confirmed, rec.Fork)
+	return arbiter.Fit(rec)
+}
+
+// IsRetired says whether a pair has left this record.
+func IsRetired(rec arbiter.Record) bool { return rec.Reason == retiredReason }
 
 // WasUsed tells a record by which a member may have served from one that an interrupted move has
 // left.
@@ -82,22 +99,4 @@ func (s *State) RecordLost() Reason {
 		return RecordOld
 	}
 	return None
-}
-
-// LosesWrites returns this member's ID if it has led alone, and the record has overridden it
-// although no operator has accepted that. Otherwise it returns zero. The store has then forgotten a
-// claim, or the disk was rolled back (P36). before is the phase before the last step.
-func (s *State) LosesWrites(before Phase) (member uint64) {
-	ledAlone := before == Alone && s.Phase == Fenced || s.Data.NeedsNobody
-	if !ledAlone || !s.recordCurrent() || s.foreign() {
-		return 0
-	}
-	self := s.facts().Self
-	accepted := slices.ContainsFunc(s.Rec.History[:], func(h arbiter.HistoryEntry) bool {
-		return h.Forced && h.Survivor != self && h.Last > s.Tok.Generation
-	})
-	if accepted || !Supersedes(&s.Rec, s.Tok, self) {
-		return 0
-	}
-	return self
 }

@@ -107,3 +107,38 @@ func TestOrderEndsAMove(t *testing.T) {
 		t.Error(why)
 	}
 }
+
+// Nobody claims by a retired record, and it stops a member that was left out of the move.
+func TestRetired(t *testing.T) {
+	st, d := Stamp{"n", 1}, baseData()
+	alone := Move{Cluster: clusterID, Above: 4, Survivor: arbiter.Member{ID: idB}, Applied: d.Last}
+	for _, move := range []Move{alone, {Cluster: clusterID, Above: 3}} {
+		rec := Retired(Pause(move.Record("new", st), 0, "", st), "gone", st)
+		if _, err := arbiter.Encode(rec); err != nil || !IsRetired(rec) || rec.Pause {
+			t.Fatalf("%+v: %v", rec, err)
+		}
+		same(t, "it stops the other member", Supersedes(&rec, d.Token, idA), move == alone)
+		for _, r := range []arbiter.Record{rec, Force(rec, arbiter.Member{ID: idA}, "x", "", st)} {
+			if ground, _ := Eligible(r, d, 0); ground != NoGround {
+				t.Errorf("a claim by %+v", r)
+			}
+		}
+	}
+}
+
+// A restore on one member brings the token along. Only a record for that very member excuses it.
+func TestRestoredMemberIsFounded(t *testing.T) {
+	for name, c := range map[string]struct {
+		edit func(*State)
+		want Phase
+	}{
+		"the other member is named": {func(s *State) { s.Rec = recordOf(idB, "theirs") }, Fenced},
+		"the pair was whole":        {func(s *State) { s.Rec, s.HighestGeneration = NoteWhole(baseRecord(), idA, idB, 9, Stamp{}), 0 }, Fenced},
+		"named by another record":   {func(s *State) { s.Rec.ID = "other" }, Fenced},
+		"it was moved":              {func(*State) {}, Alone},
+	} {
+		s := after(Alone, func(s *State) { s.Obs.Founded = true; c.edit(s) }, Event{Kind: Tick})
+		same(t, name, s.Phase, c.want)
+		same(t, name, s.Why == Founded, c.want == Fenced)
+	}
+}

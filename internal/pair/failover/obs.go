@@ -46,13 +46,16 @@ func (s StoreState) Reason() Reason {
 // RaftCheck says whether the voters of the local etcd's Raft are those of its member list (P33).
 type RaftCheck uint8
 
-// The results.
+// The results. From RaftDiffers on, the member is not to be relied on.
 const (
 	RaftUnchecked    RaftCheck = iota // not worked out for this etcd yet
 	RaftAgrees                        // in the running etcd, if there is one, and at its next start
 	RaftNextDiffers                   // the next start would get other voters; a repair prevents that
 	RaftDiffers                       // the running etcd has other voters; a restart ends that
 	RaftBeyondRepair                  // one of the two has other voters, and no repair helps
+	// RaftExposed means that both are right, but the next start may write a snapshot from which the one
+	// after it leads alone. Only a running agent would repair that. A new snapshot ends it.
+	RaftExposed
 )
 
 // Obs is the agent's observation of the local etcd and the other member at one tick. Everything in
@@ -106,7 +109,7 @@ type Obs struct {
 	// The local member.
 
 	Blank   bool   // the data directory holds no WAL, and etcd is kept from starting on it
-	Founded bool   // the data never had another member, and hold no token (P23)
+	Founded bool   // the data never had another member (P23)
 	InUse   bool   // with Founded: it has keys, and is too old or too much written to be new
 	Segment uint64 // number of the newest WAL segment; zero: not known, or the first
 	Alarm   bool   // etcd has the alarm NOSPACE
@@ -135,6 +138,9 @@ type Obs struct {
 	Stalled bool // after a sign of trouble, the pair neither commits nor answers a read (P26)
 	// LossyLink says that the link to it loses so many packets that Raft's streams stall (P12).
 	LossyLink bool
+
+	// Outranked says that it leads alone too, by a better Title (P37).
+	Outranked bool
 
 	PeerReachable bool   `json:"Peer"`         // its peer port answers
 	PeerID        uint64 `json:"Other"`        // as last known

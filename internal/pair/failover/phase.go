@@ -136,7 +136,7 @@ func (m *machine) endOutage() {
 		s.TokenAge = s.P.TokenRenewAfter / 6 // the first renewal is due at once
 	}
 	s.TokenAt = 0
-	s.TokenSeg = 0
+	s.ProofSegment = 0
 	if s.Phase.isLearner() {
 		s.LossAge = 0 // a rejoin ends here
 	}

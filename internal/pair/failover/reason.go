@@ -88,7 +88,7 @@ const (
 	EtcdUnseen      // etcd runs, and its client port refuses the agent or does not answer
 	EtcdAuth        // etcd's authentication refuses the agent
 	Barred          // one of the agent's checks forbids it to touch etcd (P22)
-	Founded         // etcd founded a new cluster on this site's empty disk (P23)
+	Founded         // etcd founded a new cluster at this site, empty or from a snapshot (P23)
 	HandedOver      // a member stopped by plan, and rejoins at its next start (P24)
 	StoppedOnLoss   // the loser's etcd is kept stopped, so that its clients leave (P25)
 	FoundedInUse    // a site of the pair has a cluster of its own that is not plainly new (P23)
@@ -100,6 +100,8 @@ const (
 	StartFailed     // the learner's etcd kept exiting on the data that were kept for it (P13)
 	DataUnchecked   // the data beside the running etcd have changed, and were not read again yet
 	NotKeepingUp    // as a voter this learner would stop the writes again (P12)
+	SnapshotDue     // starts of etcd without the agent could give its Raft other voters (P33)
+	SplitBrain      // the other member leads alone too, by a better title (P37)
 
 	// Only a status has these. No rule asks for them.
 	WriteFailed    // the store answers reads, and a write of the record has failed
@@ -132,8 +134,9 @@ var reasonText = [numReasons]text{
 	RecordGarbage: {"record-garbage", "the record cannot be read: while the pair has a leader, run " +
 		"twok arbiter init --rebind --yes with the same arbiter URL"},
 	RecordForeign: {"record-foreign", "the arbiter URL points to another cluster's record or to " +
-		"something else: give each pair its own URL; if that cluster is permanently gone, retire its " +
-		"record with twok arbiter forget"},
+		"something else: give each pair its own URL; if this member was restored from a snapshot, see " +
+		"docs/tasks/restore.md; if that cluster is permanently gone, retire its record with twok " +
+		"arbiter forget"},
 	RecordFuture: {"record-future",
 		"the record was written by a newer twok: upgrade this agent"},
 	RecordElsewhere: {"record-elsewhere", "the pair is bound to another record: point both agents " +
@@ -202,9 +205,10 @@ var reasonText = [numReasons]text{
 		"is such a user"},
 	Barred: {"preflight", "a failed check prevents the agent from stopping etcd: twok agent --check " +
 		"reports which one, and how to fix it"},
-	Founded: {"founded-anew", "etcd started on an empty disk and bootstrapped a new cluster, so the " +
-		"agent keeps it stopped: it rejoins automatically when the other member leads alone; to keep " +
-		"the new cluster instead, retire the old record with twok arbiter forget"},
+	Founded: {"founded-anew", "etcd started a new cluster, on an empty disk or from a snapshot that " +
+		"was restored on this member only, so the agent keeps it stopped: it rejoins automatically " +
+		"when the other member leads alone; to keep the new cluster instead, stop the other member " +
+		"and retire the old record with twok arbiter forget"},
 	FoundedInUse: {"own-cluster", "this etcd is a separate cluster that holds data, but the record " +
 		"belongs to a pair that had a member here; twok changes nothing: to keep this cluster, give " +
 		"the agent another --arbiter; to discard it and rejoin that pair, stop etcd and move the " +
@@ -295,14 +299,21 @@ var reasonText = [numReasons]text{
 		"again with etcdctl, or retire it"},
 	CopyElsewhere: {"copy-elsewhere", "a copy of a member's disk runs elsewhere, and claimed the " +
 		"record: find it and stop it; this pair keeps working, and takes the record back automatically"},
-	AloneUnclaimed: {"alone-unclaimed",
-		"the other member was removed outside twok: add a member again, or stop using twok"},
+	AloneUnclaimed: {"alone-unclaimed", "the other member was removed outside twok: add a member " +
+		"again, or stop using twok; if it was lost during a move to another store, run twok arbiter " +
+		"init --rebind again"},
 	StartFailed: {"start-failed", "wait: etcd does not start on this member's old data, so that " +
 		"data is set aside, and the member rejoins with a fresh copy"},
 	DataUnchecked: {"data-unchecked",
 		"wait: the agent is checking this member's data, as it would for a claim"},
 	NotKeepingUp: {"not-keeping-up", "as a voter this member would block writes again, so it stays " +
 		"a learner until it can keep up: docs/tasks/slow-member.md"},
+	SnapshotDue: {"snapshot-due", "wait: etcd 3.6 could save outdated voters when it replays this " +
+		"log, so the agent makes etcd take a snapshot first; if this persists, restart etcd while its " +
+		"agent runs in enforce mode: docs/tasks/raft-voters.md"},
+	SplitBrain: {"split-brain", "the other member leads alone too, by a newer record or claim, so " +
+		"this etcd stays stopped: give this agent the other agent's arbiter, and this member rejoins; " +
+		"to keep this member's data instead, see docs/tasks/split-brain.md"},
 	WriteFailed: {"write-failed",
 		"the store serves reads but does not accept writes: check its disk, its quota and its log"},
 	DiskFailing: {"disk-failing", "the disk of the data directory has failed or hangs: see dmesg; " +

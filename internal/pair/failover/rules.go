@@ -173,6 +173,9 @@ var refusals = []Refusal{
 	{"P19", Drained, ToBeArmed | ToRejoin | ToBePromoted | ToWriteToken,
 		"the record has the drain flag",
 		func(c facts) bool { return c.Rec.Drain }},
+	{"P33", SnapshotDue, ToBeArmed,
+		"two starts of etcd 3.6 without the agent could make this member lead alone",
+		func(c facts) bool { return c.Obs.Raft == RaftExposed }},
 
 	{"P4", TokenMissing, ToStopForClaim,
 		"there is no token, and the record does not name this member",

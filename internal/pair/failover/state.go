@@ -31,7 +31,8 @@ type Params struct {
 	// The token is renewed so that its entry stays in the WAL (P5, P14). That needs at least
 	// TokenMinEntries new entries, and never happens if TokenMinEntries is zero. It then happens after
 	// about TokenRenewAfter, and at the latest after twice that; or after a sixth of TokenRenewAfter
-	// if the WAL has TokenMaxSegments new segments. An agent's first renewal waits for nothing.
+	// if the WAL has TokenMaxSegments new segments, which also renew a survivor's confirmation. An
+	// agent's first renewal waits for nothing.
 	TokenRenewAfter  uint32 `json:"TokenEach"`
 	TokenMinEntries  uint32 `json:"TokenFew"`
 	TokenMaxSegments uint32 `json:"TokenSegs"`
@@ -426,11 +427,11 @@ type LeaderState struct {
 	// TokenWritten says that this agent has written the token since it started. Until then a third
 	// voter may have come and gone unseen (P5), so the renewal is urgent.
 	TokenWritten bool
-	// TokenAt and TokenSeg are the commit index and the newest WAL segment at this agent's last token
-	// write. The growth of the log since then decides when the token is renewed. Both are zero until
-	// the first write in this role.
-	TokenAt  uint64
-	TokenSeg uint64
+	// TokenAt is the commit index at this agent's last token write, and ProofSegment the newest WAL
+	// segment at that write or at its last confirmation. The growth of the log since then decides when
+	// they are renewed. Both are zero until the first write in this role.
+	TokenAt      uint64
+	ProofSegment uint64
 	// SwapWhy is why the last swap failed, or None after one that the store has shown. It disarms,
 	// because a store that loses these writes would lose a claim too (P1).
 	SwapWhy Reason

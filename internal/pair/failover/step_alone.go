@@ -10,6 +10,9 @@ func (m *machine) stepAlone() {
 		return
 	}
 	switch {
+	case s.Obs.Outranked:
+		m.fence(SplitBrain)
+		return
 	case s.RecStatus == Unread:
 		m.pollRecord(0)
 	case s.RecStatus != Readable || s.Rec.Confirmed.Index == 0: // the loser waits for the confirmation
@@ -83,7 +86,7 @@ func (m *machine) onRecordAlone() {
 		m.runOrder()
 	case m.whyOverridden() != None:
 		m.fence(m.whyOverridden())
-	case (rec.Confirmed.Index == 0 || m.noteDue()) && s.SwapWait == 0:
+	case (rec.Confirmed.Index == 0 || m.noteDue() || s.logHasGrown()) && s.SwapWait == 0:
 		m.emit(Action{Kind: Sample})
 	}
 }
@@ -114,7 +117,10 @@ func (m *machine) onSampled() {
 		m.fence(RolledBack)
 		return
 	}
-	m.swap(ForConfirm, Confirm(rec, m.e.Position, m.e.Stamp))
+	// A later claim takes the confirmation for a place at which there was no other voter (P5).
+	if m.e.Voters.Count <= 1 && m.swap(ForConfirm, Confirm(rec, m.e.Position, m.e.Stamp)) {
+		s.ProofSegment = s.Obs.Segment
+	}
 }
 
 // rolledBackAlone says whether the lone leader's data lack something that the record proves. The

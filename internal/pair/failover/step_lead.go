@@ -167,10 +167,9 @@ func (m *machine) stepLeading() {
 func (m *machine) renewToken() {
 	s, p := &m.s, m.s.P
 	newEntries := s.Obs.Commit - min(s.TokenAt, s.Obs.Commit)
-	grown := p.TokenMaxSegments > 0 && s.Obs.Segment >= s.TokenSeg+uint64(p.TokenMaxSegments)
 	needed := s.Obs.Ineligible.curedByRenewal() || s.Obs.PeerWhy.curedByRenewal()
 	refused := needed && s.TokenAge >= p.ListInterval
-	urgent := (grown || refused || !s.TokenWritten) && s.TokenAge >= p.TokenRenewAfter/6
+	urgent := (s.logHasGrown() || refused || !s.TokenWritten) && s.TokenAge >= p.TokenRenewAfter/6
 	quiet := p.TokenMinEntries == 0 || s.TokenWritten && newEntries < uint64(p.TokenMinEntries)
 	s.FreshRead = false
 	switch {
@@ -185,6 +184,12 @@ func (m *machine) renewToken() {
 	}
 }
 
+// logHasGrown says whether etcd may soon purge the entry of the token, or of a survivor's
+// confirmation, from which on a claim reads the log (P5).
+func (s *State) logHasGrown() bool {
+	return s.P.TokenMaxSegments > 0 && s.Obs.Segment >= s.ProofSegment+uint64(s.P.TokenMaxSegments)
+}
+
 // writeToken reads the record, and writes the token when it is called again with the result. So the
 // token always has a generation that was just read (P14).
 func (m *machine) writeToken() {
@@ -195,14 +200,21 @@ func (m *machine) writeToken() {
 	if s.EtcdWriteBackoff > 0 || s.SiteAction != NoAction {
 		return
 	}
-	if m.e.Kind == RecordRead && s.FreshRead {
+	switch {
+	case m.e.Kind != RecordRead || !s.FreshRead:
+		if m.emit(Action{Kind: ReadRecord}) {
+			s.FreshRead = true
+		}
+	case s.Lacks == TokenMisnamed && (m.reply != SaidApplied || s.SwapWhy != None):
+		// Other voters in one generation may as well come from a claim that a cache hides. Only a write
+		// shows that this is the present record.
+		if !m.swap(ForMark, stamped(s.Rec, m.e.Stamp)) {
+			s.EtcdWriteBackoff = s.P.ListInterval
+		}
+	default:
 		s.FreshRead = false
 		s.TokenAge = 0
 		m.emit(Action{Kind: WriteToken, Generation: s.Rec.Generation, RecordID: s.Rec.ID})
-		return
-	}
-	if m.emit(Action{Kind: ReadRecord}) {
-		s.FreshRead = true
 	}
 }
 
@@ -217,7 +229,7 @@ func (m *machine) onTokenWritten() {
 		s.TokenStale = m.e.Token.EntryTerm != m.e.Token.Term // the term has changed: write again (P14)
 		s.Obs.Token = m.e.Token
 		s.TokenAt = s.Obs.Commit
-		s.TokenSeg = s.Obs.Segment
+		s.ProofSegment = s.Obs.Segment
 	case Unknown:
 		s.TokenStale = true // if it was applied, then perhaps in another term (P14)
 		s.EtcdWriteBackoff = s.P.ListInterval

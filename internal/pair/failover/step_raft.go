@@ -39,9 +39,9 @@ func withRaftNote(rec arbiter.Record, note arbiter.RaftNote, other uint64,
 	return arbiter.Fit(next)
 }
 
-// raftIsWrong says whether this etcd may commit alone, or its next start may.
+// raftIsWrong says whether this etcd may commit alone, or a start without the agent may.
 func (o *Obs) raftIsWrong() bool {
-	return o.Unsafe || o.Raft == RaftDiffers || o.Raft == RaftBeyondRepair
+	return o.Unsafe || o.Raft >= RaftDiffers
 }
 
 // raftIsProven says whether this etcd is right, and makes up for every earlier one. An etcd opens

@@ -49,12 +49,14 @@ func (m *machine) whyOutdated() Reason {
 
 // founded says whether etcd has made a new cluster of one member where a member of the record's
 // pair was (P23). The site is known by its peer URL, or by the cluster ID, which etcd derives from
-// that URL. A record that was made for this very member a moment ago has no token yet (P3).
+// that URL. A restore from a snapshot makes such a cluster too, and brings a token along. The record
+// of a move may be made for this very member (P3).
 func (v *View) founded() bool {
 	o, rec := &v.Obs, &v.Rec
-	other := rec.Survivor.ID != 0 && rec.Survivor.ID != o.Member
-	pairRan := other || rec.WholeGeneration != 0 || rec.Confirmed.Index != 0
-	return o.Founded && pairRan && (rec.ClusterID == o.Cluster || rec.HasPeer(o.LocalPeerURL))
+	pairRan := v.namesOther() || rec.WholeGeneration != 0 || rec.Confirmed.Index != 0
+	madeForIt := rec.Survivor.ID == o.Member && v.Tok.isFor(rec)
+	wasHere := rec.ClusterID == o.Cluster || rec.HasPeer(o.LocalPeerURL)
+	return o.Founded && pairRan && wasHere && !madeForIt
 }
 
 // foundedInUse says whether such a cluster may be somebody's real one, whose agent was given an old

@@ -9,7 +9,8 @@ import (
 )
 
 // A cluster is plainly new if it has no key, or if it is within both of these limits (P23). A
-// kube-apiserver writes some hundred objects into an empty etcd in its first seconds.
+// kube-apiserver writes some hundred objects into an empty etcd in its first seconds. What a restore
+// has brought along does not count, and nor does the time until its first start.
 const (
 	newClusterRevisions = 1000
 	newClusterAge       = 10 * time.Minute
@@ -18,6 +19,9 @@ const (
 // inUse says whether a cluster of one member, which served until then, is not plainly new. After an
 // error it counts as in use.
 func (db *database) inUse(dataDir string, until time.Time) (bool, error) {
+	if restored := uint64(db.revisions) > db.applied; restored {
+		return false, nil // revisions are counted no further than the limit
+	}
 	if db.revisions == 0 || db.revisions > newClusterRevisions {
 		return db.revisions > 0, nil
 	}

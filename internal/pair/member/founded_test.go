@@ -14,15 +14,18 @@ func TestInUse(t *testing.T) {
 	}
 	for _, c := range []struct {
 		revisions int
+		applied   uint64
 		age       time.Duration
 		want      bool
 	}{
-		{0, time.Hour, false},
-		{300, time.Minute, false},
-		{10, time.Hour, true},
-		{newClusterRevisions + 1, time.Second, true},
+		{0, 5, time.Hour, false},
+		{300, 400, time.Minute, false},
+		{10, 20, time.Hour, true},
+		{newClusterRevisions + 1, 2000, time.Second, true},
+		{newClusterRevisions + 1, 1, time.Hour, false}, // restored from a snapshot
+		{newClusterRevisions + 1, newClusterRevisions, time.Second, false},
 	} {
-		db := database{revisions: c.revisions}
+		db := database{revisions: c.revisions, applied: c.applied}
 		if got, err := db.inUse(dir, time.Now().Add(c.age)); got != c.want || err != nil {
 			t.Errorf("%d revisions in %v: in use %t, %v", c.revisions, c.age, got, err)
 		}

@@ -24,7 +24,7 @@ type Peek struct {
 	Removed   []uint64       // members_removed
 	Token     failover.Token // applied; EntryTerm is not looked for
 	Corrupt   bool           // the database holds another alarm than NOSPACE
-	Founded   bool           // there never was another member, and there is no token
+	Founded   bool           // there never was another member
 	InUse     bool           // with Founded: that cluster is not plainly new
 }
 
@@ -62,7 +62,7 @@ func PeekDir(dataDir, walDir string) (Peek, error) {
 	p.Removed = db.removed
 	p.Token, _ = db.token.decoded() // an error shows as Token.Bad
 	p.Corrupt = db.corrupt
-	p.Founded = db.onlyEver(p.Member) && !p.Token.Present
+	p.Founded = db.onlyEver(p.Member)
 	if !p.Founded {
 		return p, nil
 	}

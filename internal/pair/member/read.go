@@ -111,6 +111,10 @@ func dataOf(db database, log *walsurgery.Log, termAt uint64,
 		d.Problem = failover.WALUnreadable
 		return d, err
 	}
+	if d.Writes, err = writesOf(log, d); err != nil {
+		d.Problem = failover.WALUnreadable
+		return d, err
+	}
 	d = failover.Survey(d, failover.Membership{
 		Site: site, Applied: Configuration(db.members), Removed: db.removed,
 		Changes: append(changes, t.changes...),

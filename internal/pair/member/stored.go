@@ -31,7 +31,7 @@ func StoredMembers(dataDir string) ([]etcdapi.Member, error) {
 // OnlyEver says whether the database never had another member than this one, and if so, whether
 // that cluster is in use by now. It reads as StoredMembers does.
 func OnlyEver(dataDir string, id uint64, now time.Time) (only, inUse bool, err error) {
-	db, err := stored(dataDir, (*database).readMembers)
+	db, err := stored(dataDir, (*database).readMembership)
 	if !db.onlyEver(id) {
 		return false, false, err
 	}

@@ -21,6 +21,22 @@ func (p *Poller) LearnFromList(ms []etcdapi.Member) {
 	p.learnAddresses(ms)
 }
 
+// learnFromOwnList is LearnFromList for the local etcd, and says whether that has founded its
+// cluster, and whether such a cluster is in use (P23).
+func (p *Poller) learnFromOwnList(ms []etcdapi.Member) (founded, inUse bool) {
+	if len(ms) == 1 {
+		founded, inUse = p.onlyEver(ms[0].ID)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	// The list of such a cluster may have nothing to do with this site: a restore gives its member the
+	// name default at localhost. So it counts only if neither the past nor etcd's flags say anything.
+	if !founded || p.flagsReadFor != 0 && len(p.stateFile.Site().PeerURLs) == 0 {
+		p.learnAddresses(ms)
+	}
+	return founded, inUse
+}
+
 // learnAddresses saves the addresses in a member list. A list without another member leaves the
 // known addresses alone, because a survivor has to notice when the other member is back. p.mu is
 // held.

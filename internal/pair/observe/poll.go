@@ -57,6 +57,7 @@ type Poller struct {
 	// peerArmed, peerPreferred and peerWhy are as in Obs.
 	peerArmed, peerPreferred bool
 	peerWhy                  failover.Reason
+	rival                    rival
 	vitals                   vitalSigns
 	other                    otherMember
 
@@ -123,7 +124,7 @@ func (p *Poller) ReadDataDir() {
 		voters := failover.VotersOf(member.Configuration(peek.Members))
 		p.onlyVoter = voters.Count == 1 && voters.IDs[0] == peek.Member
 	}
-	if len(peek.Members) > 0 {
+	if len(peek.Members) > 0 && !peek.Founded {
 		p.learnAddresses(peek.Members)
 	}
 	p.setOtherID()
@@ -172,6 +173,7 @@ func (p *Poller) TakeObservation() (o failover.Obs, readNow bool) {
 	o.PeerArmed = p.peerArmed
 	o.PeerPreferred = p.peerPreferred
 	o.PeerWhy = p.peerWhy
+	o.Outranked = p.rival.outranks(&o, time.Now())
 	o.Stalled = p.stalled(time.Now())
 	sick := p.sickness(time.Now())
 	o.Impaired = sick.impaired
@@ -203,6 +205,7 @@ func (p *Poller) Run(ctx context.Context) {
 	g.Go(func() { p.Every(ctx, max(100*time.Millisecond, p.cfg.Tick), p.readNewProcess) })
 	if p.cfg.Mode == daemon.Enforce {
 		g.Go(func() { p.Every(ctx, weightInterval, p.readOtherReport) })
+		g.Go(func() { p.Every(ctx, rivalInterval, p.lookForRival) })
 	}
 	if p.cfg.Mode != daemon.Off {
 		g.Go(func() { p.Every(ctx, vitalsInterval, p.pollVitals) })

@@ -220,7 +220,7 @@ func (p *Poller) applyFailure(ctx context.Context, o *failover.Obs, n int, cause
 	}
 	if n%10 == 0 {
 		if ms, err := p.cfg.Dialer.PeerMembers(cctx, p.cfg.PeerURL); err == nil {
-			p.LearnFromList(ms)
+			p.learnFromOwnList(ms)
 		}
 	}
 	o.SetSilent(failover.EtcdNoLeader)
@@ -268,7 +268,7 @@ func (p *Poller) readMembers(ctx context.Context, o *failover.Obs) error {
 	if !o.SetMembers(member.Configuration(ms)) {
 		return nil
 	}
-	p.LearnFromList(ms)
+	o.Founded, o.InUse = p.learnFromOwnList(ms)
 	o.PeerURLsChanged = slices.ContainsFunc(ms, func(m etcdapi.Member) bool {
 		return m.ID == o.Member && p.stateFile.Site().IsFormer(m.PeerURLs)
 	})
@@ -278,10 +278,6 @@ func (p *Poller) readMembers(ctx context.Context, o *failover.Obs) error {
 	}
 	t := pairtoken.Stored(get)
 	o.Denied = false
-	o.Founded = false
-	if len(ms) == 1 && !t.Present {
-		o.Founded, o.InUse = p.onlyEver(o.Member)
-	}
 	// The two differ if the data were restored, or if etcd has not read all of its log yet.
 	if o.Leader == o.Member && pairtoken.OfThisCluster(get) != t {
 		get, err = p.cfg.Local.Get(ctx, pairtoken.Key)

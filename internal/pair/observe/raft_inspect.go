@@ -126,6 +126,13 @@ func (r RaftReader) Check(ctx context.Context, f raftconf.Files, e raftconf.Etcd
 	f.Self = sum.MemberID
 	// Each further kind of evidence takes longer than the last, and is rarely needed.
 	found = raftconf.Check(f, e)
+	if found.AloneUntil != 0 {
+		e.SnapshotCount = r.snapshotCount(ctx)
+		if f.Log.OlderVersion, err = member.OlderVersion(log, found.AloneUntil); err != nil {
+			return raftconf.Finding{}, err
+		}
+		found = raftconf.Check(f, e)
+	}
 	if found.Unproven != 0 {
 		token, err := member.TokenInLog(r.Config.DataDir, log)
 		if err != nil {
@@ -139,6 +146,15 @@ func (r RaftReader) Check(ctx context.Context, f raftconf.Files, e raftconf.Etcd
 		found = raftconf.Check(f, e)
 	}
 	return found, nil
+}
+
+// snapshotCount is etcd's --snapshot-count. Flags that cannot be read bar the member (P22).
+func (r RaftReader) snapshotCount(ctx context.Context) uint64 {
+	flags, err := r.Config.Etcd.Flags(ctx)
+	if err != nil {
+		r.Config.Logger.Debug("etcd's --snapshot-count is taken to be the default", zap.Error(err))
+	}
+	return flags.SnapshotCount
 }
 
 // answers says whether an etcd at a member's peer URLs lists that member.

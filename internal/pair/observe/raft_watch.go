@@ -66,7 +66,8 @@ func (w *raftWatch) finding(p etcdprocess.Process, member uint64) (raftconf.Find
 	switch {
 	case w.subject != subjectOf(p, member):
 		return raftconf.Finding{}, errChanging
-	case p.Running && p.StartID == w.suspect && w.found.State == failover.RaftAgrees:
+	case p.Running && p.StartID == w.suspect &&
+		(w.found.State == failover.RaftAgrees || w.found.State == failover.RaftExposed):
 		return raftconf.Finding{State: failover.RaftDiffers,
 			Detail: "etcd has started while a snapshot with outdated voters was being repaired"}, nil
 	case repairable && w.repairErr != nil && time.Since(w.repairedAt) < repairTimeout:
@@ -169,7 +170,8 @@ func (ins *Inspector) renewFinding(ctx context.Context, etcd etcdprocess.Process
 		w.found = found
 		w.err = err
 		w.settled = nil
-		if found.State == failover.RaftAgrees || found.State == failover.RaftBeyondRepair {
+		if found.State == failover.RaftAgrees || found.State == failover.RaftBeyondRepair ||
+			found.State == failover.RaftExposed {
 			w.settled = files
 		}
 	}
@@ -204,6 +206,14 @@ func (ins *Inspector) AwaitsRepair() bool {
 	}
 	w.heldSince = time.Time{}
 	return false
+}
+
+// EntriesToSnapshot is how many entries the local etcd has to apply at most, until a new snapshot
+// ends the exposure of its log (P33). It is zero if the log is not exposed.
+func (ins *Inspector) EntriesToSnapshot() uint64 {
+	self, _ := ins.poller.Identity()
+	found, _ := ins.raft.finding(ins.cfg().Etcd.Process(), self) // without one nothing is due
+	return found.EntriesToSnapshot
 }
 
 // raftCheck is the value of Obs.Raft. Agreement counts only together with the rest of what is known

@@ -11,6 +11,7 @@ import (
 // The minor versions that differ here, as major<<16|minor.
 const (
 	etcd35 = 3<<16 | 5
+	etcd36 = 3<<16 | 6
 	etcd37 = 3<<16 | 7
 )
 
@@ -37,6 +38,9 @@ type Log struct {
 	// Snapshots are the indexes of its valid snapshot records, oldest first.
 	Snapshots []uint64
 	Changes   []failover.PlacedChange
+	// OlderVersion is the index of the first entry after the newest snapshot that sets a cluster
+	// version below 3.6. Zero: there is none up to Finding.AloneUntil, or nobody has looked.
+	OlderVersion uint64
 }
 
 // Etcd is the process on that directory.
@@ -45,6 +49,7 @@ type Etcd struct {
 	Started time.Time // zero: not known
 	// Version is the minor version of the running etcd, and NextVersion that of the next one.
 	Version, NextVersion uint32
+	SnapshotCount        uint64 // its --snapshot-count; zero: the default
 }
 
 // Finding is the result of Check.
@@ -57,6 +62,11 @@ type Finding struct {
 	// Unstartable says that files are missing, without which etcd does not start. Such an etcd is no
 	// second writer, and the files say nothing of the one that runs. So State is RaftUnchecked.
 	Unstartable bool
+	// AloneUntil is the last index at which a replay by etcd 3.6 has this member as Raft's only voter.
+	// Log.OlderVersion matters up to there. Zero: there is no such index.
+	AloneUntil uint64
+	// EntriesToSnapshot is, for RaftExposed, how many more entries make the running etcd take a snapshot.
+	EntriesToSnapshot uint64
 }
 
 // Agrees says whether the voters are right, as far as that shows without the WAL. If it returns
@@ -104,7 +114,7 @@ func Check(f Files, e Etcd) Finding {
 		from = next[0]
 		raft, _ = f.replay(from)
 	default:
-		return Finding{State: failover.RaftAgrees}
+		return f.exposure(e)
 	}
 	found.Detail = fmt.Sprintf("%s the voters %x, but its member list has %x", subject, raft.Voters,
 		f.wanted(from, e.Version).Voters)

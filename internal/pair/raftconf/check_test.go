@@ -10,10 +10,7 @@ import (
 	"twok/internal/pair/failover"
 )
 
-const (
-	a, b, c = 0xa, 0xb, 0xc
-	etcd36  = 3<<16 | 6
-)
+const a, b, c = 0xa, 0xb, 0xc
 
 var (
 	start         = time.Unix(1000, 0)

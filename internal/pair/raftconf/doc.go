@@ -15,7 +15,8 @@
 // 3.6 fills a file's list from its database, which is ahead while it replays its log. At the next
 // start it rejects the changes in between, because the list has them already. Raft never gets them:
 // it waits for a member that is gone, or leads alone beside a second voter. Each later snapshot
-// inherits that configuration.
+// inherits that configuration. So a log is exposed before there is any such file, if a replay may
+// take a snapshot at an index at which this member was the only voter.
 //
 // Raft takes a leader's snapshot at once, while etcd may still be applying an older change. That
 // change then alters the snapshot's configuration. etcd learns the result at its next change, and

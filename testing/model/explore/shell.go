@@ -385,6 +385,8 @@ func (w *World) applyEffect(i int, a *failover.Action, how How, e *failover.Even
 		}
 		e.Position = arbiter.Position{Index: uint64(n.Applied), Term: uint64(n.Log[n.Applied-1].Term)}
 		e.Token = coreToken(w.token(n, n.Applied))
+		applied := w.conf(n, n.Applied)
+		e.Voters.Count = uint8(applied.voters())
 	}
 	return true
 }

@@ -58,6 +58,7 @@ type agent struct {
 	overriddenFor int    // ticks since it read that somebody else was named, while its member leads alone; zero: it has not
 	overriddenInc uint32 // that member's process
 	pause         pauseTimer
+	rivalSince    int   // the tick from which it has seen a better title; zero: it sees none
 	shown         shown // Off.Fence: the record as it last named this member
 }
 
@@ -112,6 +113,7 @@ func (a *agent) start() {
 	a.obs = failover.Obs{}
 	a.rehearsal = rehearsal{}
 	a.exits = 0
+	a.rivalSince = 0
 	a.overriddenFor, a.pause = 0, pauseTimer{}
 	a.inspectDisk()
 }
@@ -171,6 +173,9 @@ func (a *agent) tick() {
 	o.Impaired, o.LossyLink = a.s.symptoms()
 	o.CrashLoops = a.exits >= 3 && !w.off.BeginAnew
 	a.sawUnsafe = a.s.isUnsafe()
+	a.endedUnsafe = a.endedUnsafe && a.sawUnsafe // a flag that comes back is news to the agent
+	o.Outranked = a.isOutranked()
+	a.provokeSnapshot(&o)
 	a.exchangeReports(&o)
 	a.ticks += min(n, 5)
 	if a.barredTo > w.now {
@@ -199,9 +204,7 @@ func (a *agent) step(e *failover.Event) {
 	if w.cover != nil {
 		w.cover.note(before, e.Kind)
 	}
-	if a.st.LosesWrites(before) != 0 && !w.meddled && w.off == (Off{}) {
-		w.violation("%s reports lost writes, and the store has forgotten nothing", a.s.name)
-	}
+	a.noteLostWrites(before)
 	a.begin(acts)
 	if w.log != nil && (before != a.st.Phase || why != a.st.Why || interesting(acts)) {
 		w.logf("%s %s %s: %s -> %s/%s %s", a.s.name, e.Kind, outcomes[e.Outcome], before, a.st.Phase, a.st.Why, describe(acts))
@@ -390,6 +393,7 @@ func (a *agent) data(asked uint64) failover.Data {
 			out.Tail.AddWrite(p.tok.RecordID, p.tok.Generation)
 		}
 	}
+	out.Writes = a.writes(out)
 	out = failover.Survey(out, m)
 	if w.off.Past {
 		out.Past = failover.Past{}

@@ -132,6 +132,9 @@ type disk struct {
 
 	// rottenBeside is the one member ID under which etcd runs on these data. Zero: any.
 	rottenBeside uint64
+	// olderVersion is the index of an entry that sets a cluster version below 3.6. Zero: none.
+	olderVersion uint64
+	reported     bool // its agent has reported lost writes
 }
 
 func (d *disk) write(r record) { d.pend = append(d.pend, r) }

@@ -16,7 +16,8 @@
 //     token travel in one. Restarts replay from the WAL's newest valid snapshot, as 3.7 does or as 3.6 does.
 //   - Both etcds of a run are 3.6, or both are 3.7. A snapshot that 3.6 takes in its replay has Raft's configuration of its
 //     index and the database's member list, and the next start loads both (voters.go). That start waits for the agent's repair.
-//     If the agent is away and has vouched for its Raft, the start waits too: that is the assumption of P34.
+//     After an upgrade the log shows that such a snapshot may come, and no start waits for an agent that is away (upgrade.go).
+//     A schedule may also have one come without a cause. If the agent is then away and has vouched for its Raft, the start waits.
 //   - A start may take long to apply the log (slowstart.go). The command may have --force-new-cluster (unsafe.go).
 //   - A loser's data may be damaged so that etcd exits on them as a learner (rehearse.go).
 //   - Log compaction, merged snapshots with the database in them, learners, publication before the client port opens, the end of a
@@ -56,12 +57,14 @@
 //     applying its log, halts only a removed etcd, and transfers only to the higher weight, return-after apart.
 //     Each action that touches etcd names its operation (touch.go).
 //  11. Behind a front, etcd is stopped once in min-run at most, and a claim is sent twice at most (stories_test.go).
-//  12. At no tick may two members claim at different stores, and no agent reports lost writes without a cause (move.go).
+//  12. At no tick may two members claim at different stores (move.go).
+//  13. Data with acknowledged writes that the survivor lacks are reported, unless an order gave them up, and no others are (losses.go).
+//  14. Of two lone leaders that reach each other, one stops soon (rival.go).
 //
 // # What is left out
 //
 // What a copy of a disk writes after its claim; rolled-back stores (the explorer has them); a third
-// member beside forced claims (-sim.third); mixed versions, upgrades and 3.5; stale snapshots beside a third member; a repair that
+// member beside forced claims (-sim.third); mixed versions and 3.5; stale snapshots beside a third member; a repair that
 // fails, or races a start; Evict; a front that shows each site its own writes; what --force-new-cluster drops
 // from a log; alarms and defrags; etcd's refusal of
 // work when its apply is far behind, and the stalled publication after it; torn sectors within a

@@ -26,6 +26,7 @@ var families = []struct {
 	{"rotten", drawRotten, func(t tally) bool { return t.BegunAnew >= 30 }},
 	{"weights", drawWeights, func(t tally) bool { return t.Transfers >= 15 && t.Halts > 0 }},
 	{"moves", drawMoves, func(t tally) bool { return t.Moves >= 80 && t.Remade >= 15 }},
+	{"upgrades", drawUpgrades, func(t tally) bool { return t.Provoked >= 10 && t.Repairs > 0 }},
 	{"sick", drawSick, func(t tally) bool { return t.Claims >= 100 }},
 }
 

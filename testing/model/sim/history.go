@@ -281,5 +281,6 @@ func (a *agent) keeps() bool {
 	for i := range rec.History {
 		rec.History[i].Forced = false
 	}
+	rec.ClaimEnd = arbiter.Position{Index: 1 << 62, Term: 1 << 62} // P36 would refuse some of these too
 	return failover.KeepLog(rec, a.data(0)) == failover.None
 }

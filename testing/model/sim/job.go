@@ -456,6 +456,7 @@ func (a *agent) rewrite(j *job) bool {
 		return j.wait(w, 2)
 	}
 	if j.stage == 1 {
+		a.checkLossIsReported(&j.act)
 		if j.act.Restore {
 			s.disk, s.aside = s.aside, s.disk
 			s.disk.rottenBeside = 0

@@ -52,8 +52,17 @@ func (w *world) operatorStamp() failover.Stamp {
 func (w *world) rebind(delay int) {
 	r, n := &w.relocation, w.leader()
 	r.begun = true
-	if r.moved || n == nil || !n.open || n.appliedT != n.term || n.applied != n.commit {
+	if n == nil || !n.open || n.appliedT != n.term || n.applied != n.commit {
 		return
+	}
+	next := &r.spare
+	if r.moved {
+		// It is done, unless a member has taken over before the token was committed.
+		next = &w.reg
+		fits := next.rec.Survivor.ID != 0 && next.rec.ID == n.state.token.RecordID
+		if n.state.voters().Count != 1 || fits || failover.WasUsed(next.rec) {
+			return
+		}
 	}
 	if w.off.Move {
 		r.spare.swap(r.spare.version(), w.reg.rec)
@@ -70,12 +79,12 @@ func (w *world) rebind(delay int) {
 	default:
 		return
 	}
-	if r.spare.ver == 0 || !move.Fits(r.spare.rec) && !failover.WasUsed(r.spare.rec) {
+	if next.ver == 0 || !move.Fits(next.rec) && !failover.WasUsed(next.rec) {
 		stamp := w.operatorStamp()
-		r.spare.swap(r.spare.version(), move.Record("rec"+stamp.Nonce, stamp))
+		next.swap(next.version(), move.Record("rec"+stamp.Nonce, stamp))
 	}
-	token.RecordID = r.spare.rec.ID
-	token.Generation = move.TokenGeneration(r.spare.rec)
+	token.RecordID = next.rec.ID
+	token.Generation = move.TokenGeneration(next.rec)
 	token.Term = n.term
 	r.write = &tokenWrite{w.now + delay, n, token}
 }
@@ -124,6 +133,7 @@ func (w *world) repeatMove() {
 	case r.moved:
 		w.sites[0].a.join()
 		w.sites[1].a.join()
+		w.rebind(0)
 	default:
 		w.rebind(0)
 	}

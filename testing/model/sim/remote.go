@@ -194,6 +194,7 @@ func (a *agent) sample(j *job) bool {
 		return j.failed()
 	}
 	j.e.Position, j.e.Token = arbiter.Position{Index: n.applied, Term: n.appliedT}, n.state.token
+	j.e.Voters = n.state.voters()
 	if w.off.Copy && n.state.voters().Count > 1 {
 		j.e.Position = arbiter.Position{}
 	}

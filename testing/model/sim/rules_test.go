@@ -148,6 +148,15 @@ var rules = []rule{
 	{"absent", "P34: the assumption of P34: etcd starts twice while the agent is down, and writes a stale snapshot the first time", Off{Absent: true}, []string{
 		"5 pending 200 60:hang,0,100 60:stale,0,1 60:term,0 80:cut 80:term,0",
 	}},
+	{"exposure", "P33: a log from which a replay may write a stale snapshot is vouched for", Off{Exposure: true}, []string{
+		"5 pending 200 60:upgraded,0 90:absent,0,200 120:cut 150:term,0",
+	}},
+	{"losses", "P36: only a member that is alone by its log reports lost writes", Off{Losses: true}, []string{
+		"5 pending 260 0:broken 60:hang,0,140 60:stale,0,1 60:term,0 80:cut 80:hasty,0 80:term,0",
+	}},
+	{"rival", "P37: two members that lead alone and reach each other both go on", Off{Rival: true}, []string{
+		"1 whole 200 20:off,1 60:arb,0,1 60:cut 60:on,1 70:force,1 110:heal,0",
+	}},
 	{"unsafe", "A0: etcd is restarted although it has --force-new-cluster", Off{Unsafe: true}, []string{
 		"1 whole 200 60:unsafe,0,140 80:off,1",
 	}},

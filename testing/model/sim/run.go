@@ -71,6 +71,9 @@ type tally struct {
 	Moves         int // to another store
 	Remade        int // records, for an order
 	BegunAnew     int // rejoins from an empty log, because etcd did not start on the kept one
+	Provoked      int // snapshots that an agent has made etcd take
+	Reported      int // data with lost writes
+	Losses        int // rejoins of such data, after an assumption was broken
 }
 
 func (t *tally) add(o tally) {
@@ -88,6 +91,9 @@ func (t *tally) add(o tally) {
 	t.Remade += o.Remade
 	t.Restored += o.Restored
 	t.BegunAnew += o.BegunAnew
+	t.Provoked += o.Provoked
+	t.Reported += o.Reported
+	t.Losses += o.Losses
 }
 
 func newWorld(seed uint64, off Off) *world {

@@ -257,6 +257,9 @@ func init() {
 		"cache":     {3, 0, nil, func(w *world, a []int) { w.sites[a[0]].a.cache(a[1], a[2]) }},
 		"slowstart": {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].slowStart = a[1] }},
 		"weight":    {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].weight = a[1] }},
+		// Drawn by drawUpgrades only.
+		"upgraded": {1, 0, nil, func(w *world, a []int) { w.sites[a[0]].upgrade() }},
+		"absent":   {2, 0, nil, func(w *world, a []int) { w.sites[a[0]].rebootWithoutAgent(a[1]) }},
 		// Drawn by drawSick only.
 		"sick": {3, 0, nil, func(w *world, a []int) { w.sites[a[0]].fallSick(ailment(a[1]), a[2]) }},
 		// Drawn by drawMoves only.
@@ -268,6 +271,7 @@ func init() {
 			p := &w.sites[a[0]].a.st.P
 			p.MinRun, p.MaxRun = uint32(a[1]), uint32(a[1])
 		}},
+		"broken":  {0, 0, nil, func(w *world, _ []int) { w.broken = true }},
 		"hasty":   {1, 0, nil, func(w *world, a []int) { w.sites[a[0]].hasty = true }},
 		"refound": {1, 0, nil, func(w *world, a []int) { w.refound(w.sites[a[0]]) }},
 		"skew":    {2, 0, nil, func(w *world, a []int) { w.setCut(a[0], a[1], true) }},

@@ -22,6 +22,9 @@ type staleness struct {
 	snapsInReplay int
 	// hasty lets the next start not wait for the agent, which breaks the assumption of P34.
 	hasty bool
+	// upgraded says that each stale snapshot comes from the log's own entry of an older version, so
+	// that the agent can foresee it.
+	upgraded bool
 }
 
 // foresight is what raftconf said of a start before it happened.
@@ -74,12 +77,16 @@ func (w *world) stamp() time.Time {
 // planSnapshot picks the entry of the replay before which a 3.6 takes its snapshot.
 func (n *node) planSnapshot(ents []*raftpb.Entry) {
 	s := n.s
-	if s.snapsInReplay == 0 || s.w.cfg.v37 {
+	left := s.snapsInReplay
+	if s.disk.olderVersion > n.snapAt {
+		left = 1 + s.w.r.IntN(3)
+	}
+	if left == 0 || s.w.cfg.v37 {
 		return
 	}
-	left := s.snapsInReplay
 	for _, e := range slices.Backward(ents) {
-		replayed := e.GetIndex() <= min(n.state.ci, n.replay) && e.GetIndex() > n.snapAt+1
+		replayed := e.GetIndex() <= min(n.state.ci, n.replay) &&
+			e.GetIndex() > max(n.snapAt+1, s.disk.olderVersion)
 		if left > 0 && replayed && e.GetType() == raftpb.EntryConfChange {
 			n.snapBefore = e.GetIndex()
 			left--
@@ -105,7 +112,7 @@ func (d *disk) visible() *disk {
 // inspectRaft is the function of internal/pair/observe, for the running etcd or for the next one.
 func (s *site) inspectRaft(running *node) raftconf.Finding {
 	w, d := s.w, s.disk.visible()
-	e := raftconf.Etcd{Version: w.cfg.version(), NextVersion: w.cfg.version()}
+	e := raftconf.Etcd{Version: w.cfg.version(), NextVersion: w.cfg.version(), SnapshotCount: 1 << 30}
 	if running != nil {
 		e.Running = true
 		e.Started = running.started
@@ -145,6 +152,9 @@ func (w *world) logOf(d *disk) (log raftconf.Log) {
 	kept := d.kept()
 	if len(kept) > 0 {
 		log.Reach = kept[0].GetIndex() - 1
+	}
+	if d.olderVersion > d.snapshot().index && !w.off.Exposure {
+		log.OlderVersion = d.olderVersion
 	}
 	log.Replaced = d.gap || len(kept) < len(d.ents)
 	log.Snapshots = []uint64{d.purged}
@@ -200,6 +210,9 @@ func (s *site) awaitsRepair() bool {
 	if a.up && a.paused <= w.now {
 		return s.inspectRaft(nil).State == failover.RaftNextDiffers
 	}
+	if s.upgraded {
+		return false // no start waits for an agent that is away
+	}
 	promised := a.promised == s.disk.id || w.reg.rec.RaftNoteOf(s.disk.id).Etcd != 0
 	promised = promised || a.hasLost() // a no that follows the claim holds nothing back
 	return promised && !w.off.Absent && s.inspectRaft(nil).State != failover.RaftAgrees
@@ -218,7 +231,8 @@ func (s *site) foresee() foresight {
 		return foresight{}
 	}
 	state := s.inspectRaft(nil).State
-	f := foresight{wrong: state != failover.RaftAgrees && state != failover.RaftUnchecked}
+	right := state == failover.RaftAgrees || state == failover.RaftExposed
+	f := foresight{wrong: !right && state != failover.RaftUnchecked}
 	// Without a rule the files may be of no history at all, and that rule's violation is to show.
 	if state != failover.RaftUnchecked && s.w.off == (Off{}) {
 		f.applied = s.disk.db.ci
@@ -273,7 +287,8 @@ func (a *agent) checkFinding(state failover.RaftCheck) {
 	}
 	right := gives(n.cs, n.state.members)
 	stored := gives(n.cs, a.s.disk.db.members) // else a change has just made it right
-	trusted := state == failover.RaftAgrees || state == failover.RaftNextDiffers
+	trusted := state == failover.RaftAgrees || state == failover.RaftNextDiffers ||
+		state == failover.RaftExposed
 	needless := right && stored && state == failover.RaftDiffers && !n.outrun
 	if !right && trusted && !n.lacksOnlyOwnVote() || needless {
 		w.violation("%s runs with %v and the members %v, and raftconf finds %d",

@@ -11,6 +11,8 @@ type report struct {
 	armed  bool
 	why    failover.Reason
 	weight int
+	// generation is that of the record, as long as this member is in the pair or named by it.
+	generation uint64
 }
 
 // exchangeReports writes this agent's report, and reads the other one's while this member leads.
@@ -21,7 +23,10 @@ func (a *agent) exchangeReports(o *failover.Obs) {
 		return
 	}
 	armed, why := a.st.Armed()
-	s.report = report{armed: armed, why: why, weight: s.weight}
+	s.report = report{armed: armed, why: why, weight: s.weight, generation: s.report.generation}
+	if a.st.Phase.InPair() || a.st.Rec.Survivor.ID == n.id {
+		s.report.generation = a.st.Rec.Generation
+	}
 	if other := w.sites[1-s.i].report; n.leads {
 		o.PeerArmed = other.armed
 		o.PeerPreferred = other.weight > s.weight

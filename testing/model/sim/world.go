@@ -53,6 +53,9 @@ type Off struct {
 	Symptoms  bool // P12, P20: the agents do not notice a sick site or a lossy link
 	Rehearsal bool // P35: a member is armed without a look at its data
 	BeginAnew bool // P13: a learner keeps data on which its etcd does not start
+	Exposure  bool // P33: a log from which a replay may write a stale snapshot counts as right
+	Losses    bool // P36: only a member that is alone by its log is reported
+	Rival     bool // P37: a lone leader does not look whether the other member leads too
 
 	Live LiveOff
 }
@@ -160,6 +163,8 @@ type world struct {
 	// meddled says that a person has removed a member or copied a disk. Then a member may lead alone
 	// and be overridden, although the store is sound.
 	meddled bool
+	// broken says that the schedule breaks an assumption. Only the report of the loss is checked then.
+	broken bool
 
 	copies []diskCopy
 	copied int // claims that copies made while the pair was whole
@@ -175,6 +180,8 @@ type world struct {
 	undone   int  // appends that were taken back
 	drained  int  // drains that were claimed, and taken back
 
+	rivalTicks int // for which two lone leaders and their agents have seen each other
+
 	tally tally
 
 	violations []string
@@ -183,6 +190,12 @@ type world struct {
 }
 
 func (w *world) violation(format string, args ...any) {
+	if !w.broken {
+		w.fail(format, args...)
+	}
+}
+
+func (w *world) fail(format string, args ...any) {
 	v := fmt.Sprintf("t%d: ", w.now) + fmt.Sprintf(format, args...)
 	if len(w.violations) < 4 {
 		w.violations = append(w.violations, v)
@@ -397,6 +410,7 @@ func (w *world) tick() {
 	w.claimByCopies()
 	w.undrain()
 	w.stepMove()
+	w.checkRivals()
 	for _, s := range w.sites[:2] {
 		s.a.tick()
 	}

@@ -1,0 +1,63 @@
+package failover
+
+import (
+	"slices"
+
+	"twok/arbiter"
+)
+
+// This file decides whether a member holds writes that the survivor lacks (P36). It compares the
+// two logs, and does not ask how they came to differ.
+
+// Writes is what a log shows of its member's part in the newest entries.
+type Writes struct {
+	// Newest is the last entry that a client has caused, or a later one. Zero: there is none. It may
+	// have been acknowledged although it lies behind the saved commit, which etcd does not sync.
+	Newest     arbiter.Position
+	CommitTerm uint64 // of the entry at Data.Committed
+	OwnVote    bool   // the saved vote is for this member
+}
+
+// liesBeyond says whether the log that ended at end cannot have had the entry at.
+func liesBeyond(at, end arbiter.Position) bool { return at.Index > end.Index || at.Term > end.Term }
+
+// wentOn says whether this member has committed entries without the survivor. A claim removes
+// everybody else at the end of its log, so no later entry was committed with the claimer's help.
+//
+// A member that the survivor has removed through Raft, or has added under an ID that is newer than
+// the token, was sent such entries. It went on only if it has elected itself since.
+func wentOn(rec arbiter.Record, d Data) bool {
+	end, w := rec.ClaimEnd, d.Writes
+	if !d.Confs.Self || d.Token.Other(d.Member) == 0 {
+		return w.OwnVote && w.CommitTerm > end.Term
+	}
+	return liesBeyond(arbiter.Position{Index: d.Committed(), Term: w.CommitTerm}, end)
+}
+
+// holdsOwnWrites says whether the data may have acknowledged writes that the survivor lacks.
+func holdsOwnWrites(rec arbiter.Record, d Data) bool {
+	if d.NeedsNobody {
+		return d.Writes.Newest.Index != 0
+	}
+	return wentOn(rec, d) && liesBeyond(d.Writes.Newest, rec.ClaimEnd)
+}
+
+// LosesWrites returns this member's ID if it has such writes, and no operator has accepted their
+// loss. Otherwise it returns zero. before is the phase before the last step.
+//
+// The data decide, when a rejoin has read them. A member that has led alone is reported as soon as
+// it is overridden, because its rejoin may be far away.
+func (s *State) LosesWrites(before Phase) (member uint64) {
+	self := s.facts().Self
+	ledAlone := before == Alone && s.Phase == Fenced || s.Data.NeedsNobody
+	ofPair := !s.foreign() && !s.Obs.Founded
+	overridden := ledAlone && ofPair && s.recordCurrent() && Supersedes(&s.Rec, s.Tok, self)
+	rejoinsWith := s.Phase == Preparing && holdsOwnWrites(s.Rec, s.Data)
+	accepted := ofPair && slices.ContainsFunc(s.Rec.History[:], func(h arbiter.HistoryEntry) bool {
+		return h.Forced && h.Survivor != self && h.Last > s.Tok.Generation
+	})
+	if (overridden || rejoinsWith) && !accepted {
+		return self
+	}
+	return 0
+}

@@ -1,0 +1,62 @@
+package failover
+
+import (
+	"testing"
+
+	"twok/arbiter"
+)
+
+// The survivor's log ended at 100/5. Only the two logs decide whether a rejoin reports a loss.
+func TestRejoinReportsOwnWrites(t *testing.T) {
+	at := func(index, term uint64) arbiter.Position { return arbiter.Position{Index: index, Term: term} }
+	wrote := func(committed, newest arbiter.Position) func(*State) {
+		return func(s *State) {
+			s.Data.Commit, s.Data.Applied = committed.Index, committed.Index
+			s.Data.Last = at(130, max(committed.Term, newest.Term))
+			s.Data.Writes = Writes{Newest: newest, CommitTerm: committed.Term}
+		}
+	}
+	removed := func(s *State) {
+		s.Data.Confs = FoldConfs(idA, pairOf(idB), []uint64{idA}, nil)
+		s.Rec.History[s.Rec.HistoryCount()-1].By = byHandOver
+		s.Rec.Fork.Term = 5
+		s.Rec.Confirmed.Index = 200
+	}
+	elected := func(s *State) { s.Data.Writes.OwnVote = true }
+	newID := func(s *State) { s.Data.Token.Members = [2]uint64{idB, idC} }
+	forced := func(s *State) { s.Rec.History[s.Rec.HistoryCount()-1].Forced = true }
+	founded := func(s *State) { s.Obs.Founded, s.Data.NeedsNobody = true, true }
+	type edits = []func(*State)
+	for name, c := range map[string]struct {
+		edits edits
+		lost  bool
+		aside Reason
+	}{
+		"a tail that was never committed":    {edits{wrote(at(100, 5), at(130, 5))}, false, None},
+		"an election that committed nothing": {edits{wrote(at(95, 5), at(130, 6)), elected}, false, None},
+		"beyond the end":                     {edits{wrote(at(101, 5), at(101, 5))}, true, RolledBack},
+		"in a later term, below the end":     {edits{wrote(at(99, 6), at(99, 6))}, true, Overridden},
+		"behind the saved commit":            {edits{wrote(at(99, 6), at(130, 6))}, true, Overridden},
+		"alone, and no client came":          {edits{wrote(at(99, 6), at(90, 5))}, false, Overridden},
+		"given up by an order":               {edits{wrote(at(101, 5), at(101, 5)), forced}, false, Overridden},
+		"handed over":                        {edits{wrote(at(120, 5), at(119, 5)), removed, elected}, false, None},
+		"handed over under a new leader":     {edits{wrote(at(120, 6), at(119, 6)), removed}, false, None},
+		"handed over, and then led":          {edits{wrote(at(120, 6), at(119, 6)), removed, elected}, true, Overridden},
+		"a learner of the survivor":          {edits{wrote(at(120, 6), at(119, 6)), newID}, false, RolledBack},
+		"a new cluster with a client":        {edits{wrote(at(9, 2), at(9, 2)), founded, forced}, true, None},
+		"a new cluster without one":          {edits{wrote(at(9, 2), at(0, 0)), founded}, false, None},
+	} {
+		s := representative(Preparing)
+		s.Rec, s.Data = recordOf(idB, "theirs"), baseData()
+		s.Tok = s.Data.Token
+		for _, edit := range c.edits {
+			edit(&s)
+		}
+		if lost := s.LosesWrites(Preparing) == idA; lost != c.lost {
+			t.Errorf("%s: reported %v", name, lost)
+		}
+		if aside := s.whySetAside(); aside != c.aside && !s.Obs.Founded {
+			t.Errorf("%s: set aside as %s, want %s", name, aside, c.aside)
+		}
+	}
+}

@@ -1,0 +1,38 @@
+package failover
+
+import "testing"
+
+func TestTitles(t *testing.T) {
+	title := func(member uint64, record string, token, reported, term uint64) Title {
+		return Title{Member: member, Token: Token{Present: true, RecordID: record, Generation: token},
+			Generation: reported, Term: term}
+	}
+	for name, c := range map[string]struct{ goesOn, stops Title }{
+		"moved, and forced by the old record": {title(idB, "new", 4, 5, 7), title(idA, "old", 3, 6, 6<<32+1)},
+		"moved, and forced by a remade one":   {title(idB, "old", 3, 38, 38<<32+1), title(idA, "new", 4, 5, 7)},
+		"forced beside the survivor":          {title(idB, "rec", 3, 0, 6<<32+1), title(idA, "rec", 3, 4, 9)},
+		"forced later":                        {title(idB, "rec", 3, 8, 8<<32+1), title(idA, "rec", 5, 6, 6<<32+9)},
+		"the survivor, and one by hand":       {title(idB, "rec", 3, 4, 7), title(idA, "rec", 3, 0, 9)},
+		"the store has forgotten a claim":     {title(idA, "rec", 3, 4, 7), title(idB, "rec", 3, 4, 9)},
+	} {
+		if !c.goesOn.Outranks(c.stops) || c.stops.Outranks(c.goesOn) {
+			t.Errorf("%s: the wrong member stops, or both do", name)
+		}
+	}
+}
+
+// An outranked member stays stopped although its own record names it, until that names the other.
+func TestOutrankedMemberStops(t *testing.T) {
+	s := after(Alone, func(s *State) { s.Obs.Outranked = true }, Event{Kind: Tick})
+	same(t, "the reason", s.Why, SplitBrain)
+	same(t, "the action", s.SiteAction, Stop)
+	s, _ = Step(s, Event{Kind: Stopped, Outcome: Done})
+	read := Event{Kind: RecordRead, Outcome: Done, Status: Readable, Record: s.Rec}
+	s.ArbiterAction = ReadRecord
+	s, _ = Step(s, read)
+	same(t, "the fence under its own record", s.Fence.Why, SplitBrain)
+	read.Record = Retired(recordOf(idB, "theirs"), "gone", Stamp{Nonce: "n"})
+	s.ArbiterAction = ReadRecord
+	s, _ = Step(s, read)
+	same(t, "the fence under the retired record", s.Fence.Why, Overridden)
+}

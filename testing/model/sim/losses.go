@@ -1,0 +1,69 @@
+package sim
+
+import (
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"twok/arbiter"
+	"twok/internal/pair/failover"
+)
+
+// This file holds the report of lost writes to what the clients were told (P36).
+
+// writes is Data.Writes.
+func (a *agent) writes(data failover.Data) (out failover.Writes) {
+	w, d := a.s.w, a.s.disk
+	if w.off.Losses {
+		return out
+	}
+	out.CommitTerm = d.term(data.Committed())
+	out.OwnVote = d.hs.vote == d.id
+	for _, e := range slices.Backward(d.kept()) {
+		if _, p, ok := w.payloadOf(e); ok && p.kind == payPut {
+			out.Newest = arbiter.Position{Index: e.GetIndex(), Term: e.GetTerm()}
+			break
+		}
+	}
+	return out
+}
+
+// noteLostWrites is called after each step of the core.
+func (a *agent) noteLostWrites(before failover.Phase) {
+	w, d := a.s.w, a.s.disk
+	if a.st.LosesWrites(before) == 0 || d.reported {
+		return
+	}
+	d.reported = true
+	w.tally.Reported++
+	w.logf("%s reports lost writes", a.s.name)
+	if !w.meddled && w.off == (Off{}) {
+		w.violation("%s reports lost writes, and the store has forgotten nothing", a.s.name)
+	}
+}
+
+// checkLossIsReported is called before a rejoin changes the data. Without an order nothing is lost
+// unless an assumption is broken, so this needs a run that goes on after that.
+func (a *agent) checkLossIsReported(rewrite *failover.Action) {
+	w, d := a.s.w, a.s.disk
+	survivor := w.sites[1-a.s.i].disk
+	isLost := func(o *op) bool {
+		return o.write && o.ret != 0 && w.holds(d, o) && !w.holds(survivor, o)
+	}
+	if !w.broken || !slices.ContainsFunc(w.ops, isLost) {
+		return
+	}
+	w.tally.Losses++
+	if !d.reported || rewrite.Keep || rewrite.Why == failover.Drained {
+		w.fail("%s rejoins with lost writes: reported %v, log kept %v, set aside as %s",
+			a.s.name, d.reported, rewrite.Keep, rewrite.Why)
+	}
+}
+
+// holds says whether a log that was never purged has a client's write.
+func (w *world) holds(d *disk, o *op) bool {
+	return slices.ContainsFunc(d.ents, func(e *raftpb.Entry) bool {
+		id, _, ok := w.payloadOf(e)
+		return ok && id == o.req.id
+	})
+}
