@@ -34,7 +34,7 @@ func (p Pair) Err() error {
 				strings.Join(p.Unanswered, "; "))
 	case slices.ContainsFunc(p.Members, Member.lostWrites):
 		return ui.Hint(errors.New("acknowledged writes may be lost"),
-			"list them with twok lost-writes, and find out whether the store loses acknowledged writes")
+			"list them with twok lost-writes, and find the cause: docs/tasks/lost-writes.md")
 	case p.State == Drained: // an administrator has asked for this state
 		return nil
 	case p.Cluster != nil && p.Protected:

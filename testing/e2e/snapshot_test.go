@@ -295,10 +295,18 @@ func (p *pair) keepsStaleEtcd(site string, pid int) {
 	})
 }
 
-// upgradedAfterDrain is a whole pair on 3.6 whose log begins on 3.5, with 3 MB in which a is alone.
+// upgradedAfterDrain is a pair on 3.6 whose log begins on 3.5, with 3 MB in which a is alone.
 // Nobody claims, so a write in a partition is one that Raft has allowed.
 func upgradedAfterDrain(t *testing.T) *pair {
-	p := prepare(t, "3.6", external, neverClaims)
+	// No agent fills so long a log.
+	p := upgraded(t, neverClaims, func(c *lab.Config) { c.EtcdFlags = []string{"--snapshot-count", "10000000"} })
+	p.reason("a", "snapshot-due")
+	return p
+}
+
+// upgraded is a young pair that was upgraded from 3.5 to 3.6, and whose member a was once alone.
+func upgraded(t *testing.T, opts ...func(*lab.Config)) *pair {
+	p := prepare(t, "3.6", append(opts, external)...)
 	programs := map[string]switchable{"a": p.switchable("a", "3.5"), "b": p.switchable("b", "3.5")}
 	p.Must(p.Start(p.WaitContext()))
 	p.WaitForWhole()
@@ -379,4 +387,16 @@ func (p *pair) needsBothMembers() {
 	p.HealLink()
 	p.Write()
 	p.wholeAndAudited()
+}
+
+// vouchFor writes the Raft note that an agent of an earlier release has for an exposed log.
+func (p *pair) vouchFor(id uint64) {
+	p.Helper()
+	p.swap(func(r *arbiter.Record) {
+		for i := range r.Raft {
+			if r.Raft[i].Member == id {
+				r.Raft[i].Etcd = 3<<16 | 6
+			}
+		}
+	})
 }

@@ -17,21 +17,22 @@ import (
 	"twok/internal/ui"
 )
 
-// lostWrites is the emergency of a survivor that was overridden without a forced claim (P36).
+// lostWrites is the emergency of a member with writes that the survivor lacks (P36).
 type lostWrites struct {
 	shown   atomic.Pointer[agentreport.LostWrites] // nil: there is none
 	unsaved atomic.Uint64                          // the member whose note is still to be written
 	syncing sync.Mutex
-	last    uint64 // the member that the core has last named; only the loop uses it
+	last    uint64 // the member that the core named at the last step; only the loop uses it
 }
 
 // noteLostWrites is called after each step, before its actions begin.
 func (a *Agent) noteLostWrites(before failover.Phase, s *failover.State) {
 	l := &a.lostWrites
-	if id := s.LosesWrites(before); id != 0 && id != l.last {
-		l.last = id
+	id := s.LosesWrites(before)
+	if id != 0 && id != l.last {
 		l.unsaved.Store(id)
 	}
+	l.last = id
 	// No disk may delay etcd's stop. But the note has to be there before a rejoin replaces the data.
 	if s.Locked && l.unsaved.Load() != 0 {
 		a.syncLostWrites()
@@ -89,8 +90,8 @@ func describeLoss(dataDir string, n lossnote.Note) agentreport.LostWrites {
 		list = "list them on this member with `twok lost-writes --data-dir " + ui.ShellWord(dir) + "`"
 	}
 	return agentreport.LostWrites{Member: n.Member, Directory: n.Aside,
-		Remedy: "writes that this member acknowledged alone may be lost, because the store seems to " +
-			"have forgotten its claim: " + list + "; replay them and restart the clients as described in " +
+		Remedy: "this member has acknowledged writes that the other one lacks, so they may be " +
+			"lost: " + list + "; replay them and restart the clients as described in " +
 			"docs/tasks/lost-writes.md; only then run `twok lost-writes --acknowledge --data-dir " +
 			ui.ShellWord(dir) + "`"}
 }

@@ -22,9 +22,8 @@ const (
 	// fillBatch entries are sent at once, so that they share few syncs. etcd refuses its clients'
 	// writes when 5,000 entries are not applied yet.
 	fillBatch = 250
-	// maxFill is twice the largest default of --snapshot-count. Beyond it, a restart beside the agent
-	// is the cheaper remedy.
-	maxFill = 200_000
+	// maxFill entries take minutes. Beyond that, a restart beside the agent is the cheaper remedy.
+	maxFill = 1_000_000
 )
 
 // provokeSnapshots fills the log whenever it is exposed, until ctx ends.

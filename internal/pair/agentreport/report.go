@@ -43,7 +43,7 @@ type Report struct {
 	LostWrites   LostWrites `json:"lost_writes,omitzero"`
 }
 
-// LostWrites says that a survivor was overridden without a forced claim, and that nobody has
+// LostWrites says that a member has writes which the survivor lacks, and that nobody has
 // acknowledged it (P36). The zero value means that this is not so.
 type LostWrites struct {
 	Member    string `json:"member_id"` // the one that it had then

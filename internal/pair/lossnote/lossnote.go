@@ -18,8 +18,8 @@ const (
 	prefix       = "twok-lost-writes-"
 	acknowledged = ".acknowledged"
 	asidePrefix  = "member.set-aside-"
-	text         = "This member led alone, and was overridden without a forced claim. " +
-		"See twok status.\n"
+	text         = "This member has writes that the other one lacks, and no forced claim gave " +
+		"them up. See twok status.\n"
 )
 
 var openName = regexp.MustCompile("^" + prefix + "([0-9a-f]{16})$")
@@ -30,12 +30,21 @@ type Note struct {
 	Aside  string // the directory with its data; empty: they are not set aside yet, or are gone
 }
 
-// Write stores the note of a member, unless it has had one.
+// Write stores the note of a member, unless its present data have had one.
 func Write(dataDir string, id uint64) error {
 	path := filepath.Join(dataDir, prefix+arbiter.FormatID(id))
-	for _, name := range []string{path, path + acknowledged} {
-		if _, err := os.Stat(name); !errors.Is(err, fs.ErrNotExist) {
-			return err
+	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	switch former, err := os.Stat(path + acknowledged); {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		return err
+	default:
+		// Each cluster that is founded at one URL has the same member ID.
+		created, err := member.CreatedAt(dataDir)
+		if err != nil || !created.After(former.ModTime()) {
+			return nil
 		}
 	}
 	return member.WriteDurably(path, []byte(text))
@@ -52,19 +61,21 @@ func List(dataDir string) (notes []Note, err error) {
 	return notes, err
 }
 
-// asideOf leaves out a directory that cannot be read, because no write could be listed from it.
-func asideOf(dataDir string, entries []fs.DirEntry, id string) string {
+// asideOf returns the newest directory with the data of a member. It leaves out one that cannot be
+// read, because no write could be listed from it.
+func asideOf(dataDir string, entries []fs.DirEntry, id string) (newest string) {
+	timeOf := func(path string) string { return path[strings.LastIndex(path, "-")+1:] }
 	for _, e := range entries {
 		if !strings.HasPrefix(e.Name(), asidePrefix) {
 			continue
 		}
 		path := filepath.Join(dataDir, e.Name())
 		owner, err := walsurgery.ReadMetadata(filepath.Join(path, "wal"))
-		if err == nil && arbiter.FormatID(owner.MemberID) == id {
-			return path
+		if err == nil && arbiter.FormatID(owner.MemberID) == id && timeOf(path) >= timeOf(newest) {
+			newest = path
 		}
 	}
-	return ""
+	return newest
 }
 
 // Acknowledge ends the notes of a data directory, and returns them. For a directory that was set

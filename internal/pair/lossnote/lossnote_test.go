@@ -1,8 +1,11 @@
 package lossnote
 
 import (
+	"errors"
+	"os"
 	"path/filepath"
 	"testing"
+	"time"
 )
 
 func TestTheSameDataRaiseOneNote(t *testing.T) {
@@ -25,7 +28,13 @@ func TestTheSameDataRaiseOneNote(t *testing.T) {
 		t.Fatalf("%+v, %v", ended, err)
 	}
 	write(1, 0)
-	write(2, 1)
+	// Another cluster is founded under that ID, an hour after the note.
+	note, then := filepath.Join(dir, prefix+"0000000000000001"+acknowledged), time.Now().Add(-time.Hour)
+	if err := errors.Join(os.Chtimes(note, then, then), os.MkdirAll(filepath.Join(dir, "member", "snap"), 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	write(1, 1)
+	write(2, 2)
 	if _, err := Acknowledge(filepath.Join(dir, "mistyped")); err == nil {
 		t.Error("a directory that does not exist is acknowledged")
 	}

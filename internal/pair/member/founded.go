@@ -25,13 +25,14 @@ func (db *database) inUse(dataDir string, until time.Time) (bool, error) {
 	if db.revisions == 0 || db.revisions > newClusterRevisions {
 		return db.revisions > 0, nil
 	}
-	created, err := creationTime(filepath.Join(dataDir, "member", "snap"))
+	created, err := CreatedAt(dataDir)
 	return err != nil || until.Sub(created) > newClusterAge, err
 }
 
-// creationTime is when a directory was made, or last changed if that is earlier, as after a copy,
-// or if the file system keeps no creation time.
-func creationTime(dir string) (time.Time, error) {
+// CreatedAt is when the member's data were made, or last changed if that is earlier, as after a
+// copy, or if the file system keeps no creation time.
+func CreatedAt(dataDir string) (time.Time, error) {
+	dir := filepath.Join(dataDir, "member", "snap")
 	var st unix.Statx_t
 	if err := unix.Statx(unix.AT_FDCWD, dir, 0, unix.STATX_BTIME|unix.STATX_MTIME, &st); err != nil {
 		return time.Time{}, fmt.Errorf("the age of %s: %w", dir, err)

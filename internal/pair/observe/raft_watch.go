@@ -179,7 +179,7 @@ func (ins *Inspector) renewFinding(ctx context.Context, etcd etcdprocess.Process
 	if found.Detail != before.Detail || found.State != before.State || found.Unstartable {
 		ins.Checks.Wake()
 	}
-	if found.Detail != before.Detail && found.Detail != "" {
+	if found.Detail != before.Detail && found.Detail != "" && found.State != failover.RaftExposed {
 		ins.log.Warn("Raft's voters differ from the member list", zap.String("detail", found.Detail))
 	}
 	return err == nil && current && found.State != failover.RaftBeyondRepair && !found.Unstartable

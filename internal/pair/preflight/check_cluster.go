@@ -82,6 +82,8 @@ func checkSnapshots(f *Facts) check.Result {
 		return warn("the agent cannot repair that, and the other member will not take over: "+
 			"docs/tasks/raft-voters.md",
 			"this member has outdated voters: %s", v.Detail)
+	case v.Check == failover.RaftExposed:
+		return warn(failover.SnapshotDue.Remedy(), "%s", v.Detail)
 	case v.Unstartable:
 		return unchecked("see the next-start check", "not checked: a snapshot file is missing")
 	case v.Detail != "":
