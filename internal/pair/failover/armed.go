@@ -50,8 +50,7 @@ func (v *View) whyTokenDue() Reason {
 	}
 	shown := Data{Member: o.Member, Cluster: o.Cluster, Token: v.Tok, Confs: Confs{Applied: o.Voters}}
 	why := cmp.Or(tokenOfRecord(&v.Rec, &v.Tok), tokenNamesPair(&v.Rec, &shown))
-	older := v.Tok.Present && !v.Tok.Bad && v.Tok.Generation < v.Rec.Generation
-	if older {
+	if v.relation().isOlder() {
 		return TokenPending // also after a claim that was given back, when the older token counts
 	}
 	return why

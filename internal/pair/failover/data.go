@@ -75,11 +75,6 @@ type Token struct {
 	EntryTerm uint64
 }
 
-// isFor says whether this is a token that can be read, and belongs to the record.
-func (t Token) isFor(rec *arbiter.Record) bool {
-	return t.Present && !t.Bad && t.RecordID == rec.ID
-}
-
 // Names says whether the token names exactly these two members.
 func (t Token) Names(a, b uint64) bool {
 	return a != b && t.Members == [2]uint64{min(a, b), max(a, b)}

@@ -16,6 +16,7 @@
 // # Where to read
 //
 // state.go has the State, obs.go what the agent observes, and action.go the actions and events.
+// relation.go compares a token with the record, which most rules begin with.
 // step.go dispatches each event: a tick to the method step<Phase> of the current phase, and a reply
 // to the method on<Event>. These are in the files step_*.go, by subject. None of them blocks: a
 // method emits an action, and the reply to it continues the work in a later step.
@@ -26,7 +27,8 @@
 //   - Rehearse, State.Armed: whether it could, before a claim is due (P35).
 //   - Claim, Confirm, NoteWhole, …: every change of the record (P2, P10, P14, P15, P17).
 //   - Refusals: what forbids each operation, as one table (rules.go).
-//   - KeepLog: whether a loser may keep its log (P13).
+//   - KeepLog, State.LosesWrites: whether a loser may keep its log, or has to report it (P13, P36).
+//   - Title.Outranks: which of two lone leaders goes on (P37).
 //   - Step: when to poll, stop, claim, append, fence, and how to rejoin (P7, P12, P14, P16);
 //     when to repair or restart etcd (P33), and to transfer the leadership (P32).
 //

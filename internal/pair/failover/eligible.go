@@ -1,6 +1,10 @@
 package failover
 
-import "twok/arbiter"
+import (
+	"cmp"
+
+	"twok/arbiter"
+)
 
 // Ground says which rule allowed a claim.
 type Ground uint8
@@ -24,9 +28,7 @@ func Eligible(rec arbiter.Record, d Data, seen uint64) (Ground, Reason) {
 		return ByForce, None
 	}
 	if r := checkData(rec, d); r != None {
-		olderToken := d.Token.isFor(&rec) && d.Token.Generation < rec.Generation
-		namesOther := rec.Survivor.ID != 0 && rec.Survivor.ID != d.Member
-		if r == RolledBack && olderToken && namesOther {
+		if r == RolledBack && d.Token.relationTo(&rec).isOlder() && namesOtherThan(&rec, d.Member) {
 			r = NamedOther // a loser's log may well end before what the survivor confirmed
 		}
 		return NoGround, r
@@ -80,26 +82,28 @@ func checkRecord(rec arbiter.Record, d Data, seen uint64) Reason {
 	return facts{View: &view, Persistent: &Persistent{HighestGeneration: seen}}.refusal(ToClaim)
 }
 
-// contradictory says whether the parts of the data contradict each other.
-func contradictory(d Data) bool {
-	return d.Member == 0 || d.Cluster == 0 || d.Last.Index == 0 ||
-		d.Applied > d.Last.Index || d.Commit > d.Last.Index || d.Snap > d.Applied || d.Last.Term > d.Term
+// indexesDisagree says whether the log ends before the database, or begins after it.
+func (d Data) indexesDisagree() bool { return d.Committed() > d.Last.Index || d.Snap > d.Applied }
+
+// whyUnusable returns why nothing can be decided on the data, or None.
+func (d Data) whyUnusable() Reason {
+	switch {
+	case d.Problem != None:
+		return d.Problem
+	case d.Member == 0, d.Cluster == 0, d.Last.Index == 0, d.indexesDisagree(), d.Last.Term > d.Term:
+		return DataInconsistent
+	}
+	return None
 }
 
 // checkData checks that the data are readable, consistent, and not rolled back (P6).
 func checkData(rec arbiter.Record, d Data) Reason {
-	switch {
-	case d.Problem != None:
-		return d.Problem
-	case contradictory(d):
-		return DataInconsistent
-	case rec.MarkGeneration == rec.Era() && d.Last.Index < rec.MarkIndex:
-		return RolledBack // P15
+	why := d.whyUnusable()
+	belowMark := rec.MarkGeneration == rec.Era() && d.Last.Index < rec.MarkIndex // P15
+	if belowMark || rolledBack(rec, d) {
+		return cmp.Or(why, RolledBack)
 	}
-	if rolledBack(rec, d) {
-		return RolledBack
-	}
-	return None
+	return why
 }
 
 // rolledBack says whether the log ends below the confirmed index, or holds it with another term
@@ -115,10 +119,7 @@ func tokenOperations(rec arbiter.Record, d Data) Reason {
 	if why := tokenOfRecord(&rec, &d.Token); why != None {
 		return why
 	}
-	if !d.Tail.Writes && !d.Tail.Bad {
-		return None
-	}
-	if d.Tail.Bad || d.Tail.RecordID != rec.ID || d.Tail.Generation > rec.Generation {
+	if d.Tail.Bad || d.Tail.Writes && !d.Tail.fits(&rec) {
 		return TokenTail
 	}
 	return None
@@ -126,12 +127,12 @@ func tokenOperations(rec arbiter.Record, d Data) Reason {
 
 // tokenOfRecord is the part of tokenOperations that needs no log.
 func tokenOfRecord(rec *arbiter.Record, t *Token) Reason {
-	switch {
-	case t.Bad:
+	switch t.relationTo(rec) {
+	case garbled:
 		return TokenBad
-	case t.Present && t.RecordID != rec.ID:
+	case elsewhere:
 		return RecordElsewhere
-	case t.Present && t.Generation > rec.Generation:
+	case ahead:
 		return RecordOld
 	}
 	return None
@@ -182,13 +183,13 @@ func nameGround(rec arbiter.Record, d Data) Reason {
 		return ClaimEnd
 	case d.Last.Index < rec.ClaimEnd.Index || d.Last.Term < rec.ClaimEnd.Term:
 		return ClaimEnd
-	case rec.WholeGeneration == rec.Generation && !holdsToken(rec, d):
+	case lacksWholeToken(rec, d):
 		return WholeUnknown
 	}
 	// Since the voters were last known: the claim's append removed everybody at once, the member was
 	// alone when it confirmed, and this generation's token names a pair.
 	since := max(rec.ClaimEnd.Index, rec.Confirmed.Index)
-	if d.Token.isFor(&rec) && d.Token.Generation == rec.Generation {
+	if d.Token.relationTo(&rec) == current {
 		since = max(since, d.TokenIndex)
 	}
 	if !d.reaches(since) {
@@ -209,13 +210,16 @@ func holdsToken(rec arbiter.Record, d Data) bool {
 		(d.Tail.Writes && d.Tail.Generation == rec.Generation)
 }
 
+// lacksWholeToken says whether the data are from before the pair was whole in this generation.
+func lacksWholeToken(rec arbiter.Record, d Data) bool { return isWhole(&rec) && !holdsToken(rec, d) }
+
 // KeepLog decides whether a loser may rejoin with its log (P13). None: it may.
 // Otherwise the reason why it starts from an empty prepared log.
 func KeepLog(rec arbiter.Record, d Data) Reason {
 	switch {
 	case d.Problem != None:
 		return d.Problem
-	case d.Applied > d.Last.Index || d.Commit > d.Last.Index || d.Snap > d.Applied:
+	case d.indexesDisagree():
 		return DataInconsistent
 	case d.Confs.Unknown:
 		return UnknownConfChange
@@ -223,13 +227,13 @@ func KeepLog(rec arbiter.Record, d Data) Reason {
 		return None
 	case d.Confs.AnyAlone:
 		return Overridden
-	case !d.Token.Present:
+	}
+	switch d.Token.relationTo(&rec) {
+	case unbound:
 		return TokenMissing
-	case d.Token.Bad:
-		return TokenBad
-	case d.Token.RecordID != rec.ID:
-		return RecordElsewhere
-	case d.Token.Generation >= rec.Generation:
+	case garbled, elsewhere:
+		return tokenOfRecord(&rec, &d.Token)
+	case current, ahead:
 		return TokenGeneration
 	}
 	// The history must cover (token, record], and every fork of it lie above what

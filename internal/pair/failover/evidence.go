@@ -127,6 +127,9 @@ func ListOf(ms []ConfMember, self uint64, site []string, former ...string) List 
 	return l
 }
 
+// isLone says whether etcd has a leader and a single voter.
+func (o *Obs) isLone() bool { return o.Etcd == EtcdHasLeader && o.Voters.Count == 1 }
+
 // SetStatus stores the status that the local etcd gave at its client port.
 func (o *Obs) SetStatus(member, cluster, leader uint64) {
 	if o.Member != member {

@@ -9,18 +9,8 @@ import (
 // RecordKnown says whether any read of the record has succeeded.
 func (v *View) RecordKnown() bool { return v.Rec.ID != "" }
 
-// hasToken says whether this member's token is known and can be read.
-func (v *View) hasToken() bool { return v.TokenKnown && v.Tok.Present && !v.Tok.Bad }
-
-// tokenIsBelow says whether this member's token is known to be the record's, of a lower generation.
-func (v *View) tokenIsBelow(generation uint64) bool {
-	return v.TokenKnown && v.Tok.isFor(&v.Rec) && v.Tok.Generation < generation
-}
-
 // namesOther says whether the record names a survivor that is not this member.
-func (v *View) namesOther() bool {
-	return v.Rec.Survivor.ID != 0 && v.Rec.Survivor.ID != v.Obs.Member
-}
+func (v *View) namesOther() bool { return namesOtherThan(&v.Rec, v.Obs.Member) }
 
 // foreign says whether this member's data are known to be of another cluster than the record.
 func (v *View) foreign() bool { return v.Obs.Cluster != 0 && v.Rec.ClusterID != v.Obs.Cluster }
@@ -40,7 +30,7 @@ func (c facts) otherGeneration() bool {
 // nobody has claimed since the pair was whole. The other member's log then holds its own removal,
 // and it cannot claim.
 func (c facts) unclaimed() bool {
-	wasWhole := c.hasToken() && c.Tok.Generation == c.Rec.Generation
+	wasWhole := c.relation() == current
 	return c.Rec.Survivor.ID == 0 || c.namesOther() && wasWhole && !c.mayHaveClaimed()
 }
 
@@ -49,7 +39,7 @@ func (c facts) unclaimed() bool {
 // append would have ended the pair there.
 func (c facts) mayHaveClaimed() bool {
 	own, rec := &c.LastClaim, &c.Rec
-	pairWentOn := rec.MarkGeneration == rec.Generation && rec.MarkIndex > own.End.Index
+	pairWentOn := markOf(rec) > own.End.Index
 	return own.RecordID == rec.ID && own.Generation > rec.Generation && !pairWentOn
 }
 
@@ -57,10 +47,8 @@ func (c facts) mayHaveClaimed() bool {
 // record names nobody or itself, or the pair was whole with it in this generation.
 func (c facts) removedByHand() bool {
 	rec := &c.Rec
-	byNote := rec.WholeGeneration == rec.Generation && slices.Contains(rec.WholeMembers[:], c.Self)
-	byToken := c.TokenKnown && c.Tok.Present && c.Tok.RecordID == rec.ID &&
-		c.Tok.Generation == rec.Generation
-	return rec.Survivor.ID == 0 || rec.Survivor.ID == c.Self || byNote || byToken
+	byNote := isWhole(rec) && slices.Contains(rec.WholeMembers[:], c.Self)
+	return !namesOtherThan(rec, c.Self) || byNote || c.relation() == current
 }
 
 // invited says whether a site without data finds a learner that waits for it, as kubeadm join adds
@@ -72,7 +60,7 @@ func (v *View) invited() bool {
 // addedByHand says whether the site is invited while no claim is open. A person then changes the
 // members, and there is no survivor for the record to name.
 func (c facts) addedByHand() bool {
-	return c.invited() && (c.Rec.Survivor.ID == 0 || c.Rec.WholeGeneration == c.Rec.Generation)
+	return c.invited() && (c.Rec.Survivor.ID == 0 || isWhole(&c.Rec))
 }
 
 // peerServes says whether the other member has a quorum, although this voter seems to have none.

@@ -1,6 +1,10 @@
 package failover
 
-import "twok/arbiter"
+import (
+	"cmp"
+
+	"twok/arbiter"
+)
 
 // Force is an operator's forced claim (P18): it names me the survivor of the next generation,
 // whatever the data say. It is an order only. The named member's agent carries it out by a claim of
@@ -22,7 +26,7 @@ func Force(rec arbiter.Record, me arbiter.Member, by, over string, st Stamp) arb
 
 // forcePending says whether the record holds a forced claim, and the pair has not been whole since.
 func forcePending(rec arbiter.Record) bool {
-	return rec.Forced && rec.WholeGeneration != rec.Generation
+	return rec.Forced && !isWhole(&rec)
 }
 
 // Ordered says whether the record holds a forced claim for this member that nobody has begun to
@@ -44,7 +48,7 @@ func forceApplies(rec arbiter.Record, d Data) bool {
 		return false
 	}
 	lacksAppend := d.Last.Term < rec.Fork.Term || !d.Confs.Self && d.Committed() < rec.Fork.Index
-	return rec.Fork.Index == 0 || rec.Confirmed.Index == 0 && lacksAppend
+	return rec.Fork.Index == 0 || !isConfirmed(&rec) && lacksAppend
 }
 
 // maxForced is the highest generation whose forced term fits into 63 bits.
@@ -53,31 +57,24 @@ const maxForced = 1<<31 - 1
 // checkForced checks what even an operator cannot override (P18). The data must be readable and
 // belong to this record, and must show the member as a voter, or as one that was removed.
 func checkForced(rec arbiter.Record, d Data, seen uint64) Reason {
-	t := d.Token
-	bound := t.Present && !t.Bad
+	token := d.Token.relationTo(&rec)
 	// A kill can leave an entry without the hard state of its term. Only a start of etcd mends that,
 	// and a fenced member gets none.
 	d.Term = max(d.Term, d.Last.Term)
-	switch {
-	case d.Last.Index == 0: // nothing has reached it yet, whether or not etcd ran
+	if d.Last.Index == 0 { // nothing has reached it yet, whether or not etcd ran
 		return ForcedLearner
-	case d.Problem != None:
-		return d.Problem
-	case contradictory(d):
-		return DataInconsistent
 	}
-	if r := checkRecord(rec, d, seen); r != None {
+	if r := cmp.Or(d.whyUnusable(), checkRecord(rec, d, seen)); r != None {
 		return r
 	}
 	switch {
 	case rec.Generation >= maxForced:
 		return RecordGarbage
-	case bound && t.RecordID != rec.ID && d.Tail.RecordID != rec.ID: // the append ends a move (P3)
+	case token == elsewhere && d.Tail.RecordID != rec.ID: // the append ends a move (P3)
 		return RecordElsewhere
-	case bound && t.Generation > rec.Generation:
+	case token == ahead:
 		return RecordOld
-	case d.Tail.Writes && !d.Tail.Bad &&
-		(d.Tail.RecordID != rec.ID || d.Tail.Generation > rec.Generation):
+	case d.Tail.Writes && !d.Tail.Bad && !d.Tail.fits(&rec):
 		return TokenTail
 	case d.Confs.Unknown:
 		return UnknownConfChange

@@ -330,7 +330,7 @@ func TestResurrected(t *testing.T) {
 		{"the token was written since", func(s *State) { s.Obs.Token.Generation = 4 }, None},
 		{"a token of another record", func(s *State) { s.Obs.Token.RecordID = "x" }, None},
 		{"a bad token", func(s *State) { s.Obs.Token.Bad = true }, None},
-		{"no token", func(s *State) { s.Obs.Token.Present = false }, None},
+		{"no token", func(s *State) { s.Obs.Token = Token{} }, None},
 		{"the token is not known", func(s *State) { s.Obs.TokenRead = false }, None},
 		{"the pair's entry is of a later term than the claimer's log", entryAt(101, 6), Overridden},
 		{"of an earlier one", entryAt(101, 4), Overridden},

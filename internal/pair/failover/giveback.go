@@ -29,9 +29,12 @@ func (s *State) etcdFailsToStart() bool {
 // holdsUnconfirmedClaim says whether the record has a claim of this member that directly followed a
 // whole pair, and under which it may never have led.
 func (m *machine) holdsUnconfirmedClaim() bool {
-	s, rec := &m.s, &m.s.Rec
-	own := s.RecStatus == Readable && rec.Survivor.ID == m.claimer() && s.LastClaim.Mark != 0
-	return own && rec.Confirmed.Index == 0 && rec.WholeGeneration == 0
+	return m.s.RecStatus == Readable && m.s.LastClaim.mayGiveBack(&m.s.Rec, m.claimer())
+}
+
+// mayGiveBack is the part of that which concerns the record.
+func (o Own) mayGiveBack(rec *arbiter.Record, self uint64) bool {
+	return rec.Survivor.ID == self && o.Mark != 0 && !isConfirmed(rec) && rec.WholeGeneration == 0
 }
 
 // checkGiveBack decides whether the claim own, which the record shows, may be given back (P21).
@@ -45,13 +48,10 @@ func (m *machine) holdsUnconfirmedClaim() bool {
 //
 // The token allows the next claim, because the record's naming this member no longer will.
 func checkGiveBack(rec arbiter.Record, d Data, own Own) Reason {
-	switch {
-	case d.Problem != None:
-		return d.Problem
-	case contradictory(d):
-		return DataInconsistent
-	case rec.ID != own.RecordID || rec.WholeGeneration != 0 || !own.hasNonce(rec.ClaimNonce),
-		rec.Survivor.ID != d.Member, own.Mark == 0, rec.Confirmed.Index != 0:
+	switch why := d.whyUnusable(); {
+	case why != None:
+		return why
+	case !own.isIn(&rec), !own.mayGiveBack(&rec, d.Member):
 		return SwapLost
 	case d.Applied != own.Applied, d.Term > own.Fork.Term:
 		return OnlyCopy

@@ -62,14 +62,14 @@ func IsRetired(rec arbiter.Record) bool { return rec.Reason == retiredReason }
 // left.
 func WasUsed(rec arbiter.Record) bool {
 	moved := rec.Survivor.ID == 0 || rec.Reason == reboundReason
-	return !moved || rec.WholeGeneration != 0 || rec.Confirmed.Index != 0
+	return !moved || rec.WholeGeneration != 0 || isConfirmed(&rec)
 }
 
 // Supersedes says whether the record names another survivor than this member, in a later
 // generation than its token. Generations go on across a move, so that holds for a member that was
 // left out of one too (P16).
 func Supersedes(rec *arbiter.Record, t Token, self uint64) bool {
-	if !t.Present || t.Bad || rec.Survivor.ID == 0 || rec.Survivor.ID == self {
+	if t.relationTo(rec) < elsewhere || !namesOtherThan(rec, self) {
 		return false
 	}
 	successor := t.Cluster == rec.ClusterID && WasUsed(*rec)

@@ -168,6 +168,11 @@ func (o Own) hasNonce(nonce string) bool {
 	return false
 }
 
+// isIn says whether the record's claim is one that this member made.
+func (o Own) isIn(rec *arbiter.Record) bool {
+	return o.RecordID == rec.ID && o.hasNonce(rec.ClaimNonce)
+}
+
 // State is everything that an agent's decisions depend on. It must stay comparable, because the
 // explorer uses it as the key of a map. The golden files in testdata print its fields by name.
 type State struct {

@@ -182,14 +182,13 @@ func (m *machine) updatePhase() {
 // isVoterAgain says whether this member's token is of the record's generation and names it. Tokens
 // name only voters, so the rejoin is over, even if no leader was seen since the promotion.
 func (m *machine) isVoterAgain() bool {
-	t := m.s.Tok
-	return m.s.hasToken() && t.Generation >= m.s.Rec.Generation && t.Other(m.self()) != 0
+	return m.s.relation() >= current && m.s.Tok.Other(m.self()) != 0
 }
 
 // isLoser says whether the record or the survivor's member list shows that this member lost (P12).
 func (m *machine) isLoser() bool {
 	s := &m.s
-	if m.hasOrder() || m.namedByForce() {
+	if m.isForced() {
 		return false
 	}
 	if s.Removal != NotRemoved {

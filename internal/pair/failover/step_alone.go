@@ -15,7 +15,7 @@ func (m *machine) stepAlone() {
 		return
 	case s.RecStatus == Unread:
 		m.pollRecord(0)
-	case s.RecStatus != Readable || s.Rec.Confirmed.Index == 0: // the loser waits for the confirmation
+	case s.RecStatus != Readable || !isConfirmed(&s.Rec): // the loser waits for the confirmation
 		m.pollRecord(s.P.RecordBusy)
 	default:
 		m.pollRecord(s.P.RecordAlone)
@@ -46,7 +46,7 @@ func (m *machine) whyAlone() Reason {
 func (m *machine) fenceIfOverridden() bool {
 	s, o, rec := &m.s, m.s.Obs, &m.s.Rec
 	// As it was last seen.
-	lone := o.Etcd == EtcdHasLeader && o.Voters.Count == 1 || o.Etcd == EtcdUnobservable
+	lone := o.isLone() || o.Etcd == EtcdUnobservable
 	if !s.recordCurrent() || !lone || rec.ClusterID != o.Cluster {
 		return false
 	}
@@ -64,8 +64,7 @@ const tokenWaitReads = 3
 // claim, fences an overridden member, or begins a confirmation (P10, P16, P17).
 func (m *machine) onRecordAlone() {
 	s, o, rec := &m.s, m.s.Obs, &m.s.Rec
-	if s.RecStatus != Readable || o.Etcd != EtcdHasLeader || o.Voters.Count != 1 ||
-		m.fenceIfFounded() {
+	if s.RecStatus != Readable || !o.isLone() || m.fenceIfFounded() {
 		return
 	}
 	s.Why = m.whyAlone()
@@ -86,7 +85,7 @@ func (m *machine) onRecordAlone() {
 		m.runOrder()
 	case m.whyOverridden() != None:
 		m.fence(m.whyOverridden())
-	case (rec.Confirmed.Index == 0 || m.noteDue() || s.logHasGrown()) && s.SwapWait == 0:
+	case (!isConfirmed(rec) || m.noteDue() || s.logHasGrown()) && s.SwapWait == 0:
 		m.emit(Action{Kind: Sample})
 	}
 }
@@ -131,10 +130,8 @@ func (m *machine) onSampled() {
 func (m *machine) rolledBackAlone() bool {
 	rec := &m.s.Rec
 	at := m.e.Position.Index
-	t := m.e.Token
-	belowMark := rec.MarkGeneration == rec.Generation && at < rec.MarkIndex
-	oldToken := rec.WholeGeneration == rec.Generation && t.isFor(rec) && t.Generation < rec.Generation
-	return at < rec.Confirmed.Index || belowMark || oldToken
+	oldToken := isWhole(rec) && m.e.Token.relationTo(rec).isOlder()
+	return at < max(rec.Confirmed.Index, markOf(rec)) || oldToken
 }
 
 // reassert claims above the highest generation seen, after the store was rolled back (P17).

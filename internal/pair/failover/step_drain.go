@@ -52,7 +52,7 @@ func (m *machine) drainedReplaced() bool {
 	s, rec := &m.s, &m.s.Rec
 	other := s.Obs.Voters.other(rec.Survivor.ID)
 	drained := s.recordCurrent() && rec.Drain && rec.Leaving != 0
-	listIsNewer := rec.Confirmed.Index != 0 || rec.Survivor.ID == m.self()
+	listIsNewer := isConfirmed(rec) || rec.Survivor.ID == m.self()
 	return drained && listIsNewer && other != 0 && other != rec.Leaving
 }
 
@@ -89,7 +89,7 @@ func (m *machine) endHandOver() bool {
 	if !rec.HandOver || !s.Obs.Restarted || rec.Survivor.ID == m.self() {
 		return false
 	}
-	if rec.Confirmed.Index == 0 || !s.recordCurrent() {
+	if !isConfirmed(rec) || !s.recordCurrent() {
 		m.emit(Action{Kind: ReadRecord})
 	} else {
 		m.swap(ForFlags, Undrain(*rec, m.e.Stamp))
@@ -102,7 +102,7 @@ func (m *machine) endHandOver() bool {
 func (m *machine) onRecordLost() {
 	s := &m.s
 	removed := s.List.OK && s.Removal != NotRemoved
-	if removed && m.refusal(ToRejoin) == Drained && s.recordCurrent() && s.Rec.Confirmed.Index != 0 {
+	if removed && m.refusal(ToRejoin) == Drained && s.recordCurrent() && isConfirmed(&s.Rec) {
 		m.endHandOver()
 	}
 }

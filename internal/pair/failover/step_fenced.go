@@ -69,7 +69,7 @@ func (m *machine) onRecordFenced() {
 	}
 	switch {
 	case m.hasOrder(), m.mustRepeatAppend(): // stepFenced does that at the next tick
-	case s.Rec.Survivor.ID != 0 && s.Rec.Survivor.ID != m.claimer():
+	case namesOtherThan(&s.Rec, m.claimer()):
 		// Also after a clone or a rollback: somebody else leads by now.
 		if !s.Fence.endsWithRejoin() {
 			s.Fence.Why = Overridden

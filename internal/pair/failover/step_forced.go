@@ -21,26 +21,25 @@ func (m *machine) namedByForce() bool {
 		s.Rec.Survivor.ID == m.claimer() && m.claimer() != 0
 }
 
+// isForced says whether this member is to lead by a forced claim, carried out or not.
+func (m *machine) isForced() bool { return m.hasOrder() || m.namedByForce() }
+
 // orderVoid says whether this member holds the token of the record's generation. Then the pair was
 // whole after the order, which no longer counts. See forceApplies.
-func (m *machine) orderVoid() bool {
-	t := m.s.Tok
-	return m.s.hasToken() && t.RecordID == m.s.Rec.ID && t.Generation >= m.s.Rec.Generation
-}
+func (m *machine) orderVoid() bool { return m.s.relation() >= current }
 
 // forcedUnderNewID says whether this agent made the record's forced claim, for a member ID that its
 // data do not carry yet, or has replaced the data that an order names by better ones.
 func (m *machine) forcedUnderNewID(self uint64) bool {
 	s := &m.s
-	claimed := s.LastClaim.RecordID == s.Rec.ID && s.LastClaim.hasNonce(s.Rec.ClaimNonce)
-	mine := claimed || Ordered(s.Rec, s.ReplacedID)
+	mine := s.LastClaim.isIn(&s.Rec) || Ordered(s.Rec, s.ReplacedID)
 	return forcePending(s.Rec) && self != 0 && s.Rec.Survivor.ID != self && mine
 }
 
 // forcedUnconfirmed says whether a forced claim names this member and is not confirmed, so that its
 // append may be missing.
 func (m *machine) forcedUnconfirmed() bool {
-	return m.namedByForce() && m.s.Rec.Confirmed.Index == 0
+	return m.namedByForce() && !isConfirmed(&m.s.Rec)
 }
 
 // mustRepeatAppend says whether this agent made such an unconfirmed forced claim.

@@ -82,11 +82,11 @@ func (m *machine) superseded() (why Reason, maybeCopy bool) {
 	}
 	t := o.Token
 	ids := o.Voters.IDs
-	if t.Bad || (t.Present && (t.RecordID != rec.ID || t.Generation >= rec.Generation)) {
+	if r := t.relationTo(rec); r != unbound && !r.isOlder() {
 		return None, false
 	}
-	confirmed := rec.Confirmed.Index != 0
-	sameVoters := confirmed && t.Present && t.Names(ids[0], ids[1])
+	confirmed := isConfirmed(rec)
+	sameVoters := confirmed && t.Names(ids[0], ids[1])
 	lacksSurvivor := (confirmed || forcePending(*rec)) &&
 		rec.Survivor.ID != ids[0] && rec.Survivor.ID != ids[1]
 	if !sameVoters && !lacksSurvivor {
@@ -250,13 +250,11 @@ func (m *machine) writeNotes() {
 	}
 	a, b := o.Voters.IDs[0], o.Voters.IDs[1]
 	switch {
-	case rec.WholeGeneration != rec.Generation || rec.WholeMembers != [2]uint64{a, b} ||
-		rec.Confirmed.Index != 0:
+	case !isWhole(rec) || rec.WholeMembers != [2]uint64{a, b} || isConfirmed(rec):
 		m.swap(ForWhole, NoteWhole(*rec, a, b, o.Commit, m.e.Stamp))
 	case m.noteDue():
 		// Both members were restored. Their new log lacks the token's entry, which a claim needs (P15).
-		restored := rec.MarkGeneration == rec.Generation && o.Commit < rec.MarkIndex
-		s.TokenStale = s.TokenStale || restored
+		s.TokenStale = s.TokenStale || o.Commit < markOf(rec)
 		m.swap(ForMark, Mark(*rec, o.Commit, m.e.Stamp))
 	case s.NoteAge >= s.P.ConfirmInterval:
 		m.emit(Action{Kind: ReadRecord})
@@ -266,8 +264,7 @@ func (m *machine) writeNotes() {
 // discardOldWALs deletes replaced WALs, once the pair is whole.
 func (m *machine) discardOldWALs() {
 	s := &m.s
-	if s.Lacks == None && s.DiscardedAt != s.Rec.Generation &&
-		s.Rec.WholeGeneration == s.Rec.Generation {
+	if s.Lacks == None && s.DiscardedAt != s.Rec.Generation && isWhole(&s.Rec) {
 		m.emit(Action{Kind: DiscardOldWALs, For: ToChangeData})
 	}
 }

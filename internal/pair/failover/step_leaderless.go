@@ -64,8 +64,7 @@ func (m *machine) stepLeaderless() {
 	// Find out whether the other member leads without this one (P12). A member whose etcd is down asks
 	// too, because its removal may be why. So does one that began on an empty disk, which may know the
 	// survivor only by a former address (P28).
-	beganEmpty := !s.hasToken() && s.recordCurrent() && s.Rec.Survivor.ID != 0 &&
-		s.Rec.Survivor.ID != m.self()
+	beganEmpty := !s.hasToken() && s.recordCurrent() && s.namesOther()
 	if s.ListAge >= p.ListInterval && (o.PeerReachable || o.Etcd == EtcdUnreachable || beganEmpty) {
 		m.pollList()
 	}

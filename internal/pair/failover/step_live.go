@@ -33,7 +33,7 @@ func (m *machine) beginLive() bool {
 // locks that may turn out to have been a write in progress.
 func (m *machine) unreadableLive() bool {
 	d := &m.s.Data
-	return d.Problem != None || contradictory(*d) || d.Member != m.self()
+	return d.whyUnusable() != None || d.Member != m.self()
 }
 
 // whyNotLive returns why a claim that the data allow has to restart etcd, or NoFallback.

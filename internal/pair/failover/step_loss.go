@@ -4,7 +4,7 @@ package failover
 // this one, so that its ID is from before that claim. A member with a newer ID may be the
 // survivor's voter again.
 func (s *State) claimedAgainst() bool {
-	wasInPair := s.tokenIsBelow(s.Rec.Era()) && s.Tok.Other(s.Obs.Member) != 0
+	wasInPair := s.relation() == behind && s.Tok.Other(s.Obs.Member) != 0
 	return s.recordCurrent() && s.namesOther() && !s.Obs.Blank && wasInPair
 }
 
@@ -15,7 +15,7 @@ func (s *State) claimedAgainst() bool {
 // The removal is certain once the survivor has confirmed, because it cannot give its claim back.
 func (m *machine) stopOnLoss() bool {
 	s := &m.s
-	confirmedLoss := s.claimedAgainst() && s.Rec.Confirmed.Index != 0
+	confirmedLoss := s.claimedAgainst() && isConfirmed(&s.Rec)
 	if !confirmedLoss || !s.loserStaysDown() || m.refusal(ToStopOnLoss) != None {
 		return false
 	}
@@ -46,8 +46,7 @@ func (m *machine) fenceRemoved(why Reason) {
 func (s *State) mayLeadAlone() bool {
 	rec := &s.Rec
 	n := rec.HistoryCount()
-	allBySurvivor := n > 0 && s.hasToken() && s.Tok.RecordID == rec.ID &&
-		rec.History[n-1].First == s.Tok.Generation+1
+	allBySurvivor := n > 0 && s.relation() >= behind && rec.History[n-1].First == s.Tok.Generation+1
 	return !s.Obs.Blank && !allBySurvivor
 }
 

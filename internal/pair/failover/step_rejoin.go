@@ -90,7 +90,7 @@ func (m *machine) onListed() {
 			m.enter(CatchingUp) // a promotion has not happened, so compare again
 		}
 	case NotListed:
-		if m.hasOrder() || m.namedByForce() { // the list is of the overridden history
+		if m.isForced() { // the list is of the overridden history
 			if s.Phase == Joining {
 				m.enter(m.waitingPhase())
 			}
@@ -117,7 +117,7 @@ func (m *machine) onListed() {
 func (m *machine) mustBeginAnew() bool {
 	s := &m.s
 	fails := s.Phase == CatchingUp && s.Obs.CrashLoops && s.Obs.Etcd != EtcdHasLeader
-	mustKeep := s.OldData == SetAside || m.hasOrder() || m.namedByForce()
+	mustKeep := s.OldData == SetAside || m.isForced()
 	return fails && !mustKeep && s.JoinWait == 0 && m.refusal(ToRejoin) == None
 }
 
@@ -386,7 +386,7 @@ func (m *machine) stepCatchingUp() {
 	m.pollRecord(s.P.RecordBusy)
 	wait := m.whyNotPromoted()
 	switch {
-	case m.hasOrder() || m.namedByForce():
+	case m.isForced():
 		m.runOrder()
 	case s.Phase == Promoting:
 		m.promote()

@@ -40,8 +40,7 @@ func (m *machine) whyOutdated() Reason {
 		return Overridden
 	case !s.Tok.isFor(&rec), rec.Survivor.ID != d.Member:
 		return None
-	case checkData(rec, d) == RolledBack,
-		rec.WholeGeneration == rec.Generation && !holdsToken(rec, d):
+	case checkData(rec, d) == RolledBack, lacksWholeToken(rec, d):
 		return RolledBack
 	}
 	return m.whyOverridden()
@@ -53,7 +52,7 @@ func (m *machine) whyOutdated() Reason {
 // of a move may be made for this very member (P3).
 func (v *View) founded() bool {
 	o, rec := &v.Obs, &v.Rec
-	pairRan := v.namesOther() || rec.WholeGeneration != 0 || rec.Confirmed.Index != 0
+	pairRan := v.namesOther() || rec.WholeGeneration != 0 || isConfirmed(rec)
 	madeForIt := rec.Survivor.ID == o.Member && v.Tok.isFor(rec)
 	wasHere := rec.ClusterID == o.Cluster || rec.HasPeer(o.LocalPeerURL)
 	return o.Founded && pairRan && wasHere && !madeForIt

@@ -98,8 +98,7 @@ func (m *machine) noteDue() bool {
 // commit mark. Otherwise its first write would be its claim. The notes go first.
 func (m *machine) testStore() {
 	s := &m.s
-	whole := s.Rec.WholeGeneration == s.Rec.Generation &&
-		cmp.Or(m.refusal(ToBeArmed), s.whyTokenDue()) == None
+	whole := isWhole(&s.Rec) && cmp.Or(m.refusal(ToBeArmed), s.whyTokenDue()) == None
 	if _, noting := m.dueRaftNote(); whole && !noting && m.noteDue() {
 		m.swap(ForMark, stamped(s.Rec, m.e.Stamp))
 	}
