@@ -211,7 +211,9 @@ func holdsToken(rec arbiter.Record, d Data) bool {
 }
 
 // lacksWholeToken says whether the data are from before the pair was whole in this generation.
-func lacksWholeToken(rec arbiter.Record, d Data) bool { return isWhole(&rec) && !holdsToken(rec, d) }
+func lacksWholeToken(rec arbiter.Record, d Data) bool {
+	return isWhole(&rec) && !holdsToken(rec, d)
+}
 
 // KeepLog decides whether a loser may rejoin with its log (P13). None: it may.
 // Otherwise the reason why it starts from an empty prepared log.

@@ -24,11 +24,16 @@ func liesBeyond(at, end arbiter.Position) bool { return at.Index > end.Index || 
 // wentOn says whether this member has committed entries without the survivor. A claim removes
 // everybody else at the end of its log, so no later entry was committed with the claimer's help.
 //
-// A member that the survivor has removed through Raft, or has added under an ID that is newer than
-// the token, was sent such entries. It went on only if it has elected itself since.
+// That is about a member which was in the pair before that claim, as its token shows. Any other one
+// has joined since, and the record that was last read may be older than its data. A member that the
+// survivor has removed through Raft was sent later entries, so it went on only if it has elected
+// itself since.
 func wentOn(rec arbiter.Record, d Data) bool {
 	end, w := rec.ClaimEnd, d.Writes
-	if !d.Confs.Self || d.Token.Other(d.Member) == 0 {
+	switch {
+	case d.Token.Other(d.Member) == 0 || d.Token.relationTo(&rec) >= current:
+		return false
+	case !d.Confs.Self:
 		return w.OwnVote && w.CommitTerm > end.Term
 	}
 	return liesBeyond(arbiter.Position{Index: d.Committed(), Term: w.CommitTerm}, end)

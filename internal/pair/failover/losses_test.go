@@ -42,7 +42,8 @@ func TestRejoinReportsOwnWrites(t *testing.T) {
 		"handed over":                        {edits{wrote(at(120, 5), at(119, 5)), removed, elected}, false, None},
 		"handed over under a new leader":     {edits{wrote(at(120, 6), at(119, 6)), removed}, false, None},
 		"handed over, and then led":          {edits{wrote(at(120, 6), at(119, 6)), removed, elected}, true, Overridden},
-		"a learner of the survivor":          {edits{wrote(at(120, 6), at(119, 6)), newID}, false, RolledBack},
+		"a learner of the survivor":          {edits{wrote(at(120, 6), at(119, 6)), newID, elected}, false, RolledBack},
+		"a record from before the token":     {edits{wrote(at(120, 6), at(119, 6)), func(s *State) { s.Data.Token.Generation = 4 }}, false, TokenGeneration},
 		"a new cluster with a client":        {edits{wrote(at(9, 2), at(9, 2)), founded, forced}, true, None},
 		"a new cluster without one":          {edits{wrote(at(9, 2), at(0, 0)), founded}, false, None},
 	} {

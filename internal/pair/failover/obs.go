@@ -53,8 +53,8 @@ const (
 	RaftNextDiffers                   // the next start would get other voters; a repair prevents that
 	RaftDiffers                       // the running etcd has other voters; a restart ends that
 	RaftBeyondRepair                  // one of the two has other voters, and no repair helps
-	// RaftExposed means that both are right, but the next start may write a snapshot from which the one
-	// after it leads alone. Only a running agent would repair that. A new snapshot ends it.
+	// RaftExposed means that both are right, but the next start may write a snapshot from which
+	// the one after it leads alone. Only a running agent would repair that.
 	RaftExposed
 )
 

@@ -65,3 +65,11 @@ func TestTokenForOtherVoters(t *testing.T) {
 		same(t, name+": it waits", s.EtcdWriteBackoff > 0, !c.changed)
 	}
 }
+
+// A leader whose log is exposed is not armed, writes no token, and tells the other member.
+func TestExposedLogIsNotVouchedFor(t *testing.T) {
+	s := after(Leading, func(s *State) { s.Obs.Raft, s.Obs.Token.Generation = RaftExposed, 2 }, Event{Kind: Tick})
+	same(t, "the reason", s.Why, SnapshotDue)
+	same(t, "the note", s.Purpose, ForRaftNote)
+	same(t, "what it vouches for", s.RaftPast, PastWrong)
+}

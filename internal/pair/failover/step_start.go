@@ -48,8 +48,8 @@ func (m *machine) whyOutdated() Reason {
 
 // founded says whether etcd has made a new cluster of one member where a member of the record's
 // pair was (P23). The site is known by its peer URL, or by the cluster ID, which etcd derives from
-// that URL. A restore from a snapshot makes such a cluster too, and brings a token along. The record
-// of a move may be made for this very member (P3).
+// that URL. A restore from a snapshot makes such a cluster too, and brings a token along. The
+// record of a move may be made for this very member (P3).
 func (v *View) founded() bool {
 	o, rec := &v.Obs, &v.Rec
 	pairRan := v.namesOther() || rec.WholeGeneration != 0 || isConfirmed(rec)
