@@ -8,21 +8,27 @@ import (
 	"twok/testing/lab"
 )
 
-// The commits of 0.2.0, whose watcher leaves lost nodes alone, and of 0.3.0.
+// The commits of releases.
 const (
-	olderTwok = "36a433d"
-	lastTwok  = "1f9d1e5"
+	olderTwok    = "36a433d" // 0.2.0, whose watcher leaves lost nodes alone
+	evictingTwok = "1f9d1e5" // 0.3.0, whose watcher evicts pods and does not release them
+	lastTwok     = "54accbd" // 0.4.0
 )
 
-// One node has the watcher of 0.3.0, and each of the two goes on from the other one's notes.
-func TestBesideLastRelease(t *testing.T) {
+func TestBesideLastRelease(t *testing.T) { besideRelease(t, lastTwok, "no node is lost") }
+
+func TestBesideEvictingRelease(t *testing.T) { besideRelease(t, evictingTwok, "the 0.3.0 watcher") }
+
+// besideRelease leaves one node with the watcher of a release. Each of the two watchers goes on
+// from the other one's notes. Meanwhile the check on the upgraded node says these words.
+func besideRelease(t *testing.T, commit, words string) {
 	c := newPair(t, currentRelease, false, true)
 	c.installTools(c.a)
 	c.installTools(c.b)
 	c.startApplications(c.a)
-	c.installRelease(lastTwok)
+	c.installRelease(commit)
 	c.b.Run("dpkg -i twok_*.deb; systemctl restart twok-kubeadm")
-	c.b.Says("twok kubeadm check --wait 1m", 0, "the 0.3.0 watcher")
+	c.b.Says("twok kubeadm check --wait 1m", 0, words)
 	for _, m := range c.controlPlane {
 		c.step(m.Name + " loses its power")
 		survivor := c.otherOfPair(m)

@@ -33,6 +33,12 @@
 //     each state, with the database of its digest. Each must be read and written again with every
 //     field, and that database must have the same digest.
 //   - stored/forced/forced.json: /twok/forced. It must be read and written again with every field.
+//   - stored/lost-writes: a member's note of lost writes, before and after its acknowledgement,
+//     and its report with lost_writes. An agent must report the note until it is acknowledged.
+//   - stored/watcher: what that commit's code writes for a watcher. The key below /twok/hold/ must
+//     keep the token from being written, and the one below /twok/preferred/ must prefer its member.
+//     A test of internal/nodeloss must read the annotations of the Nodes with every field, go on
+//     from each state of a loss, and put the released pod back as it was.
 //   - stored/join: a join token, with the URL, the CA and the token of an arbiter that no longer
 //     exists. A test of internal/install must read those from it, and write the same bytes again.
 //   - stored/kubeadm: the node's files and the cluster's objects, in each phase of --endpoints.
@@ -51,6 +57,8 @@
 // This builds the commit, takes it on the tour, and writes testdata/COMMIT. Read the files and
 // commit them. Before that, give each new command with --json and each new route a step in
 // tour_test.go, tour_side_test.go or kubeadm_test.go. Record as root, on a machine without
-// /etc/twok and /etc/twok-arbiter. With -run Record/api it writes only the API.
+// /etc/twok and /etc/twok-arbiter. With -run Record/api it writes only the API, and with
+// -run Record/watcher only stored/watcher. Also name the commit in released_test.go of
+// testing/kubernetes/kubeadm, and in tools.go of testing/bench/experiment.
 // Never take anything out of an older release's files: bring back what is missing.
 package compat

@@ -46,7 +46,11 @@ func (p *tour) keepReports(moment, site string) {
 	get := must(p.Client(site).Get(p.WaitContext(), reportsPrefix, clientv3.WithPrefix()))(p)
 	for _, kv := range get.Kvs {
 		p.seen.addJSON(p, reportsPrefix+"ID", kv.Value)
-		reports = append(reports, storedKey{string(kv.Key), string(kv.Value), kv.Lease})
+		value := string(kv.Value)
+		for _, name := range []string{"a", "b"} { // lost_writes names a directory
+			value = strings.ReplaceAll(value, p.Site(name).DataDir, storedDataDir)
+		}
+		reports = append(reports, storedKey{string(kv.Key), value, kv.Lease})
 	}
 	if len(reports) > 0 {
 		write(p, filepath.Join(p.stored, moment, reportsFile),

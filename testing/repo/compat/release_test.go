@@ -127,6 +127,11 @@ func TestRecord(t *testing.T) {
 	source, dir := sourceOf(t, commit), filepath.Join("testdata", commit)
 	t.Run("api", func(t *testing.T) { recordAPI(t, source, filepath.Join(dir, "api")) })
 	t.Run("program", func(t *testing.T) { recordProgram(t, programOf(t, commit), source, dir) })
+	t.Run("watcher", func(t *testing.T) {
+		if offered(t, programOf(t, commit), source)[watcherFact] {
+			recordWatcher(t, source, filepath.Join(dir, "stored", "watcher"))
+		}
+	})
 }
 
 func recordProgram(t *testing.T, twok, source, dir string) {

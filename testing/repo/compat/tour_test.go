@@ -44,6 +44,7 @@ func takeTour(t *testing.T, twok string, s surface, stored string) {
 	p.failover()
 	p.maintenance()
 	p.forced()
+	p.forgottenClaim()
 	p.byHand()
 	p.server()
 }
@@ -288,6 +289,7 @@ func (p *tour) forced() {
 	p.inspect("a", "b")
 	p.keep("forced", loser)
 	p.keepForcedClaims(loser)
+	p.run("arbiter bump-revision")
 }
 
 func (p *tour) byHand() {
