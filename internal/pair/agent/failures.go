@@ -77,6 +77,7 @@ var causes = map[failover.Reason][]failover.ActionKind{
 	failover.WALUnreadable:       {failover.PrereadWAL, failover.ReadData},
 	failover.DatabaseUnreadable:  {failover.ReadData},
 	failover.DataInconsistent:    {failover.ReadData},
+	failover.TokenTail:           {failover.ReadData},
 }
 
 // behind returns the error that has led to a reason, or the empty string.

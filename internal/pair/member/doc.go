@@ -62,7 +62,8 @@
 //   - bbolt `key`: the newest revision of [pairtoken.Key], by a scan from the newest revision
 //     backwards that compares the key alone.
 //   - The entries after consistent_index: every operation on pairtoken.Key and every configuration
-//     change, committed or not.
+//     change, committed or not. [DecodeRequest] classifies the requests, for every reader.
+//   - For [Serving.Data] only, the newest applied entries: whether each request is understood.
 //
 // Invariants, continued:
 //

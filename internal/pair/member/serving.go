@@ -3,10 +3,13 @@ package member
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"twok/internal/pair/failover"
+	pairtoken "twok/internal/pair/token"
 	"twok/walsurgery"
 )
 
@@ -36,8 +39,45 @@ func ReadServing(dataDir string, token *mvccpb.KeyValue) (Serving, error) {
 }
 
 // Data is ReadRunning's result for this database. log comes from a later walsurgery.Inspect.
+//
+// While etcd has a leader, hardly any entry is not applied, but a claim will meet the kinds of
+// entries that came before. So a recent applied request that is not understood sets Tail.Bad too.
 func (s Serving) Data(log *walsurgery.Log, termAt uint64, site ...string) (failover.Data, error) {
-	return dataOf(s.db, log, termAt, site)
+	d, err := dataOf(s.db, log, termAt, site)
+	if d.Problem != failover.None {
+		return d, err
+	}
+	problem, recentErr := checkRecent(log, d.Applied)
+	d.Problem = problem
+	d.Tail.Bad = d.Tail.Bad || recentErr != nil
+	return d, errors.Join(err, recentErr)
+}
+
+// recentEntries is how many applied entries stand for those that a claim will meet. It bounds the
+// time of a read, and how long a single odd request keeps a member from being armed.
+const recentEntries = 10_000
+
+// checkRecent runs the reader of the tail over the recent applied requests. What they did to the
+// token is in the database already, so only a request that it cannot classify is an error.
+func checkRecent(log *walsurgery.Log, applied uint64) (problem failover.Reason, err error) {
+	w := walker{key: []byte(pairtoken.Key), put: func(*etcdserverpb.PutRequest) {}, remove: func() {}}
+	for e := range log.From(applied - min(applied, recentEntries) + 1) {
+		switch {
+		case e.Index > applied:
+			return failover.None, nil
+		case e.Err != nil && !errors.Is(e.Err, walsurgery.ErrUnexpectedFormat):
+			return failover.WALUnreadable, fmt.Errorf("read the applied entries: %w", e.Err)
+		case e.Kind != walsurgery.KindNormal: // appliedChanges has it
+			continue
+		}
+		if err := w.data(e.Data); err != nil {
+			return failover.None, fmt.Errorf("twok does not understand the applied entry %d (%w), "+
+				"and would refuse a claim whose log ends with such a request; upgrade twok, or stop "+
+				"the client that sends it, and wait until %d more entries follow", e.Index, err,
+				recentEntries)
+		}
+	}
+	return failover.None, nil
 }
 
 func (db *database) readNewest(t *tree) error {

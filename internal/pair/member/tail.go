@@ -7,8 +7,6 @@ import (
 	"fmt"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
-	"google.golang.org/protobuf/encoding/protowire"
-	"google.golang.org/protobuf/proto"
 
 	etcdapi "twok/internal/etcd/api"
 	"twok/internal/pair/failover"
@@ -173,64 +171,6 @@ func (w walker) onTxn(t *etcdserverpb.TxnRequest) error {
 		}
 	}
 	return nil
-}
-
-// unknownFields refuses fields that are not known, because a newer etcd may mean anything by them.
-func unknownFields(m proto.Message, harmless ...protowire.Number) error {
-	for b := m.ProtoReflect().GetUnknown(); len(b) > 0; {
-		name := m.ProtoReflect().Descriptor().Name()
-		num, _, n := protowire.ConsumeField(b)
-		if n < 0 {
-			return fmt.Errorf("%s does not decode: %w", name, protowire.ParseError(n))
-		}
-		b = b[n:]
-		if len(harmless) == 0 || num != harmless[0] {
-			return fmt.Errorf("%s has field %d, which this version does not know", name, num)
-		}
-	}
-	return nil
-}
-
-// isV2 recognises a request to the store of etcd 2, as etcd 3.5 proposed it: an
-// etcdserverpb.Request with ID (1), Method (2), Path (3).
-func isV2(b []byte) bool {
-	method, path := v2Request(b)
-	switch method {
-	case "SYNC":
-		return true
-	case "GET", "PUT", "POST", "DELETE", "QGET", "HEAD":
-		return len(path) > 0 && path[0] == '/'
-	}
-	return false
-}
-
-// v2Request returns empty strings if b cannot be an etcdserverpb.Request.
-func v2Request(b []byte) (method, path string) {
-	for len(b) > 0 {
-		num, typ, n := protowire.ConsumeTag(b)
-		if n < 0 || num > 18 {
-			return "", ""
-		}
-		b = b[n:]
-		if typ == protowire.BytesType {
-			v, n := protowire.ConsumeString(b)
-			if n < 0 {
-				return "", ""
-			}
-			switch num {
-			case 2:
-				method = v
-			case 3:
-				path = v
-			}
-		}
-		n = protowire.ConsumeFieldValue(num, typ, b)
-		if n < 0 {
-			return "", ""
-		}
-		b = b[n:]
-	}
-	return method, path
 }
 
 // changeContext is etcd's membership.ConfigChangeContext.
