@@ -15,7 +15,7 @@ import (
 )
 
 // etcdClient asks a member for its cluster info. That takes gRPC at the client port, because no
-// HTTP route that every member has shows the cluster ID.
+// HTTP route that every member has shows the cluster ID. It also probes a member without /readyz.
 type etcdClient struct {
 	to   HostPort
 	addr string

@@ -13,7 +13,8 @@
 // An upstream is one address of an apiserver or an etcd member. Flags, JSON, metrics and messages
 // call it a server. An [UpstreamSpec] is an entry of --servers, and resolves to one or more
 // upstreams (directory.go). Each has an upstreamState, and an upstreamWorker that runs its health
-// check (worker.go). The health check is a series of probes, one at a time (probe.go).
+// check (worker.go). The health check is a series of probes, one at a time (probe.go). An etcd
+// without /readyz gets the same checks by gRPC (readiness_etcd.go).
 //
 // Two pure functions decide. observe (health.go) folds a probe's result into the health of one
 // upstream, and decide (decide.go) turns the states of all upstreams into a plan. One goroutine

@@ -29,8 +29,8 @@ func (c *trio) must(err error) {
 	}
 }
 
-func startTrio(t *testing.T, minor string, files *lab.TLS) *trio {
-	c := &trio{t, lab.NewNodes(t, minor, 3, "--strict-reconfig-check=false")}
+func startTrio(t *testing.T, minor string, files *lab.TLS, flags ...string) *trio {
+	c := &trio{t, lab.NewNodes(t, minor, 3, append(flags, "--strict-reconfig-check=false")...)}
 	var initial []lab.Member
 	for i, m := range c.members {
 		m.TLS = files

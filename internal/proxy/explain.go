@@ -47,7 +47,7 @@ func explainReadyz(a response, id identity, at HostPort) (HealthState, string) {
 		return Denied, status + ": this user is not allowed to read /readyz; " +
 			"the ClusterRole system:public-info-viewer allows it"
 	case a.status == http.StatusNotFound:
-		return Wrong, status + ": etcd serves it since 3.5.11, on its client port; " +
+		return Wrong, status + ": this is not the HTTP port of an etcd or an apiserver; " +
 			"with --listen-client-http-urls write the server as URL=HTTP-URL"
 	case a.status == http.StatusBadRequest && !at.TLS && strings.Contains(string(a.body), "HTTPS"):
 		return Wrong, otherProtocol(at)

@@ -129,9 +129,15 @@ func (p *prober) probe(parent context.Context, req probeRequest, report func(pro
 
 // check sends the requests of a probe. Its result has no state if the time ran out.
 func (p *prober) check(ctx context.Context, req probeRequest) (r probeResult) {
-	if a, err := p.getReadyz(ctx, req); err != nil {
+	a, err := p.getReadyz(ctx, req)
+	// Until an upstream has named its kind, the proxy's own may be a mere assumption.
+	isEtcd := p.kind == Etcd || !req.identify && req.kind == Etcd
+	switch {
+	case err != nil:
 		r.fail(ctx, err, req.id)
-	} else {
+	case a.status == http.StatusNotFound && isEtcd:
+		r.state, r.detail = p.etcd.readiness(ctx, req.id)
+	default:
 		r.state, r.detail = explainReadyz(a, req.id, p.ready.to)
 	}
 	switch kind := cmp.Or(p.kind, req.kind); {
@@ -182,7 +188,8 @@ func (p *prober) getReadyz(ctx context.Context, req probeRequest) (response, err
 	}
 	opened := p.ready.opened
 	a, err := p.ready.get(ctx, req.id, path, responseLimit)
-	if err == nil && p.ready.opened != opened && a.status == http.StatusOK {
+	mayBeReady := a.status == http.StatusOK || a.status == http.StatusNotFound
+	if err == nil && p.ready.opened != opened && mayBeReady {
 		err = p.beginSession(ctx, req)
 	}
 	return a, err

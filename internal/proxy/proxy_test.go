@@ -309,6 +309,9 @@ func TestCheckNamesTheCause(t *testing.T) {
 			}
 		}
 	}
+	other := newFake(t, Etcd, nil)
+	other.set("/version", answers(404, ""))
+	other.set("/readyz", answers(404, ""))
 	ports, err := lab.Ports(2)
 	if err != nil {
 		t.Fatal(err)
@@ -318,7 +321,8 @@ func TestCheckNamesTheCause(t *testing.T) {
 		plain.URL:                          "true ready",
 		with(endless(200)):                 "true ready",
 		with(endless(500)):                 "false failing /readyz is 500",
-		with(answers(404, "")):             "false wrong /readyz is 404 Not Found: etcd serves it since",
+		with(answers(404, "")):             "false wrong it has no /readyz, as with --enable-v2, and",
+		other.URL:                          "false wrong /readyz is 404 Not Found: this is not",
 		with(takes(time.Hour)):             "false stuck",
 		plain.addr():                       "false wrong the port speaks plain HTTP, not TLS; write it as " + plain.URL,
 		"http://" + secure.addr():          "false wrong the port speaks TLS",
