@@ -25,6 +25,9 @@ func (w *world) live() {
 	}
 	step("etcd starts", w.startEtcd)
 	step("installation", w.install)
+	if w.usesV2 {
+		step("the proxy", w.installProxy)
+	}
 	step("reboot", func() { w.handOver(w.a, w.a.ShutDown, w.a.PowerOn) })
 	if w.runner == "compose" {
 		docker := func(verb string) func() {
@@ -35,6 +38,9 @@ func (w *world) live() {
 	var survivor *machine
 	step("partition", func() { survivor = w.partition() })
 	step("power loss", func() { w.losePower(survivor) })
+	if w.usesV2 {
+		step("removal of the proxy", w.removeProxy)
+	}
 	step("removal", w.remove)
 }
 
@@ -235,6 +241,9 @@ func (w *world) written() {
 	case <-time.After(lab.WaitTimeout):
 		w.Fatal("no write is acknowledged")
 	}
+	if w.usesV2 {
+		w.writeV2()
+	}
 }
 
 func (w *world) audit() {
@@ -249,6 +258,9 @@ func (w *world) audit() {
 	w.must(err)
 	if w.Log(r); !r.OK() || r.Acked == 0 {
 		w.Fatal("the audit failed")
+	}
+	if w.usesV2 {
+		w.auditV2()
 	}
 }
 

@@ -34,6 +34,9 @@ type world struct {
 	tls    *lab.TLS // of the test's clients
 	client lab.Login
 	writer *lab.Writer
+
+	v2Keys  []string // that were acknowledged
+	proxied bool     // each machine has twok proxy
 }
 
 type machine struct {

@@ -35,6 +35,9 @@ var platforms = []setup{
 			initial-cluster-state=new quota-backend-bytes=17179869184
 			auto-compaction-mode=periodic auto-compaction-retention=24h`,
 		certs: usualCerts, taken: "/etc/etcd/etcd.conf"},
+	// The v2 API exists only in 3.5, and has a login of its own, so it is no dimension of the matrix.
+	{name: "Patroni with the v2 API", minor: "3.5", source: "environment", usesV2: true,
+		settings: member + "enable-v2=true", taken: "ETCD_LISTEN_PEER_URLS"},
 	{name: "Kubespray", minor: "3.5", source: "environment", user: "root",
 		service: "Type=notify\nNotifyAccess=all\nRestart=always\nRestartSec=10s",
 		prepare: "chown -R etcd /etc/etcd; chmod 700 /etc/etcd; chmod 640 /etc/default/etcd",
