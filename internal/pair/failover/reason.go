@@ -161,8 +161,8 @@ var reasonText = [numReasons]text{
 		"wait until the leader's agent rewrites it"},
 	TokenLate: {"token-late", "the Raft term changed while the token was being written: wait until " +
 		"the leader's agent rewrites it"},
-	TokenTail: {"token-tail", "the end of the log has an operation on /twok/pair that disqualifies " +
-		"this member: the other member has to lead"},
+	TokenTail: {"token-tail", "the log ends with, or may come to end with, a request that could " +
+		"change /twok/pair: the other member has to lead"},
 	ThirdVoter: {"third-voter", "this is not a pair of two voters: remove the third member, or run " +
 		"`twok leader` instead of the agents"},
 	ForeignLearner: {"foreign-learner", "a learner that does not belong to this pair blocks the " +

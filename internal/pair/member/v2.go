@@ -86,6 +86,12 @@ func WritesV2Data(b []byte) bool {
 	return writes && strings.HasPrefix(r.path, "/") && !strings.HasPrefix(r.path, "/0/")
 }
 
+// ChangesV2Data is WritesV2Data, with deletes.
+func ChangesV2Data(b []byte) bool {
+	r, _ := decodeV2(b)
+	return WritesV2Data(b) || r.method == "DELETE"
+}
+
 // LastV2Request returns the index of the last request to the v2 store after the log's snapshot, or
 // zero. etcd 3.7 panics when it replays one.
 func LastV2Request(log *walsurgery.Log) (index uint64) {

@@ -1,7 +1,6 @@
 package member
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"regexp"
@@ -42,7 +41,8 @@ func setsOlderVersion(payload []byte) bool {
 	}
 	r, err := DecodeRequest(payload)
 	if r == nil {
-		return err != nil || bytes.Contains(payload, []byte(v2VersionKey))
+		v2, _ := decodeV2(payload)
+		return err != nil || v2.path == v2VersionKey
 	}
 	return r.ClusterVersionSet != nil
 }

@@ -63,7 +63,7 @@ func newestWrite(log *walsurgery.Log, begin, end uint64) (at arbiter.Position, e
 func isClientWrite(payload []byte) bool {
 	r, err := DecodeRequest(payload)
 	if r == nil {
-		return err != nil || WritesV2Data(payload)
+		return err != nil || ChangesV2Data(payload)
 	}
 	changesAuth := r.AuthEnable != nil || r.AuthDisable != nil || r.AuthUserAdd != nil ||
 		r.AuthUserDelete != nil || r.AuthUserChangePassword != nil || r.AuthUserGrantRole != nil ||
