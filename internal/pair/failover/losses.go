@@ -21,22 +21,33 @@ type Writes struct {
 // liesBeyond says whether the log that ended at end cannot have had the entry at.
 func liesBeyond(at, end arbiter.Position) bool { return at.Index > end.Index || at.Term > end.Term }
 
-// wentOn says whether this member has committed entries without the survivor. A claim removes
-// everybody else at the end of its log, so no later entry was committed with the claimer's help.
-//
-// That is about a member which was in the pair before that claim, as its token shows. Any other one
-// has joined since, and the record that was last read may be older than its data. A member that the
-// survivor has removed through Raft was sent later entries, so it went on only if it has elected
-// itself since.
-func wentOn(rec arbiter.Record, d Data) bool {
-	end, w := rec.ClaimEnd, d.Writes
+// sharedTerm is the last term that the pair is known to have had with the member of this token.
+// Later claims and moves leave it as it is, although they move the record's log end.
+func sharedTerm(rec arbiter.Record, t Token) uint64 {
+	first, covered := historyEntryFor(rec, t.Generation+1)
 	switch {
-	case d.Token.Other(d.Member) == 0 || d.Token.relationTo(&rec) >= current:
-		return false
-	case !d.Confs.Self:
-		return w.OwnVote && w.CommitTerm > end.Term
+	case !covered || !t.isFor(&rec):
+		return t.Term
+	case IsDrain(first):
+		return first.Fork.Term
 	}
-	return liesBeyond(arbiter.Position{Index: d.Committed(), Term: w.CommitTerm}, end)
+	return min(first.Fork.Term-1, rec.ClaimEnd.Term)
+}
+
+// wentOn says whether this member may have committed entries without the survivor. A claim removes
+// everybody else at the end of its log, so no later entry was committed with the claimer's help. A
+// member that the survivor has removed through Raft was sent later entries, but has not elected
+// itself since.
+//
+// That is about a member which was in the pair before the claim, as its token shows. Any other one
+// has joined since, and the record that was last read may be older than its data.
+func wentOn(rec arbiter.Record, d Data) bool {
+	if d.Token.Other(d.Member) == 0 || d.Token.relationTo(&rec) >= current {
+		return false
+	}
+	committed := arbiter.Position{Index: d.Committed(), Term: d.Writes.CommitTerm}
+	electedItself := d.Writes.OwnVote && committed.Term > sharedTerm(rec, d.Token)
+	return electedItself || d.Confs.Self && liesBeyond(committed, rec.ClaimEnd)
 }
 
 // holdsOwnWrites says whether the data may have acknowledged writes that the survivor lacks.
@@ -44,7 +55,8 @@ func holdsOwnWrites(rec arbiter.Record, d Data) bool {
 	if d.NeedsNobody {
 		return d.Writes.Newest.Index != 0
 	}
-	return wentOn(rec, d) && liesBeyond(d.Writes.Newest, rec.ClaimEnd)
+	shared := arbiter.Position{Index: rec.ClaimEnd.Index, Term: sharedTerm(rec, d.Token)}
+	return wentOn(rec, d) && liesBeyond(d.Writes.Newest, shared)
 }
 
 // LosesWrites returns this member's ID if it has such writes, and no operator has accepted their

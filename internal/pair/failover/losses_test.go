@@ -19,33 +19,44 @@ func TestRejoinReportsOwnWrites(t *testing.T) {
 	removed := func(s *State) {
 		s.Data.Confs = FoldConfs(idA, pairOf(idB), []uint64{idA}, nil)
 		s.Rec.History[s.Rec.HistoryCount()-1].By = byHandOver
-		s.Rec.Fork.Term = 5
+		s.Rec.Fork.Term, s.Rec.History[s.Rec.HistoryCount()-1].Fork.Term = 5, 5
 		s.Rec.Confirmed.Index = 200
 	}
 	elected := func(s *State) { s.Data.Writes.OwnVote = true }
 	newID := func(s *State) { s.Data.Token.Members = [2]uint64{idB, idC} }
 	forced := func(s *State) { s.Rec.History[s.Rec.HistoryCount()-1].Forced = true }
 	founded := func(s *State) { s.Obs.Founded, s.Data.NeedsNobody = true, true }
+	claimedAgain := func(s *State) {
+		s.Rec = Claim(s.Rec, Data{Member: idB, Term: 9, Last: at(900, 9)}, "", Stamp{})
+	}
+	moved := func(s *State) {
+		move := Move{Cluster: clusterID, Above: 3, Survivor: s.Rec.Survivor, Applied: at(900, 9)}
+		s.Rec = move.Record("new", Stamp{})
+	}
 	type edits = []func(*State)
 	for name, c := range map[string]struct {
 		edits edits
 		lost  bool
 		aside Reason
 	}{
-		"a tail that was never committed":    {edits{wrote(at(100, 5), at(130, 5))}, false, None},
-		"an election that committed nothing": {edits{wrote(at(95, 5), at(130, 6)), elected}, false, None},
-		"beyond the end":                     {edits{wrote(at(101, 5), at(101, 5))}, true, RolledBack},
-		"in a later term, below the end":     {edits{wrote(at(99, 6), at(99, 6))}, true, Overridden},
-		"behind the saved commit":            {edits{wrote(at(99, 6), at(130, 6))}, true, Overridden},
-		"alone, and no client came":          {edits{wrote(at(99, 6), at(90, 5))}, false, Overridden},
-		"given up by an order":               {edits{wrote(at(101, 5), at(101, 5)), forced}, false, Overridden},
-		"handed over":                        {edits{wrote(at(120, 5), at(119, 5)), removed, elected}, false, None},
-		"handed over under a new leader":     {edits{wrote(at(120, 6), at(119, 6)), removed}, false, None},
-		"handed over, and then led":          {edits{wrote(at(120, 6), at(119, 6)), removed, elected}, true, Overridden},
-		"a learner of the survivor":          {edits{wrote(at(120, 6), at(119, 6)), newID, elected}, false, RolledBack},
-		"a record from before the token":     {edits{wrote(at(120, 6), at(119, 6)), func(s *State) { s.Data.Token.Generation = 4 }}, false, TokenGeneration},
-		"a new cluster with a client":        {edits{wrote(at(9, 2), at(9, 2)), founded, forced}, true, None},
-		"a new cluster without one":          {edits{wrote(at(9, 2), at(0, 0)), founded}, false, None},
+		"a tail that was never committed":     {edits{wrote(at(100, 5), at(130, 5))}, false, None},
+		"an election that committed nothing":  {edits{wrote(at(95, 5), at(130, 6)), elected}, false, None},
+		"beyond the end":                      {edits{wrote(at(101, 5), at(101, 5))}, true, RolledBack},
+		"in a later term, below the end":      {edits{wrote(at(99, 6), at(99, 6))}, true, Overridden},
+		"behind the saved commit":             {edits{wrote(at(99, 6), at(130, 6))}, true, Overridden},
+		"alone, and no client came":           {edits{wrote(at(99, 6), at(90, 5))}, false, Overridden},
+		"given up by an order":                {edits{wrote(at(101, 5), at(101, 5)), forced}, false, Overridden},
+		"handed over":                         {edits{wrote(at(120, 5), at(119, 5)), removed, elected}, false, None},
+		"handed over under a new leader":      {edits{wrote(at(120, 6), at(119, 6)), removed}, false, None},
+		"handed over, and then led":           {edits{wrote(at(120, 6), at(119, 6)), removed, elected}, true, Overridden},
+		"a learner of the survivor":           {edits{wrote(at(120, 6), at(119, 6)), newID, elected}, false, RolledBack},
+		"a record from before the token":      {edits{wrote(at(120, 6), at(119, 6)), func(s *State) { s.Data.Token.Generation = 4 }}, false, TokenGeneration},
+		"the survivor has claimed again":      {edits{wrote(at(120, 6), at(119, 6)), elected, claimedAgain}, true, RolledBack},
+		"after a claim that had no effect":    {edits{wrote(at(120, 6), at(119, 6)), claimedAgain}, false, RolledBack},
+		"the survivor was moved":              {edits{wrote(at(120, 6), at(119, 6)), elected, moved}, true, RecordElsewhere},
+		"a former leader, left out of a move": {edits{wrote(at(99, 5), at(99, 5)), elected, moved}, false, RecordElsewhere},
+		"a new cluster with a client":         {edits{wrote(at(9, 2), at(9, 2)), founded, forced}, true, None},
+		"a new cluster without one":           {edits{wrote(at(9, 2), at(0, 0)), founded}, false, None},
 	} {
 		s := representative(Preparing)
 		s.Rec, s.Data = recordOf(idB, "theirs"), baseData()

@@ -139,7 +139,8 @@ type Obs struct {
 	// LossyLink says that the link to it loses so many packets that Raft's streams stall (P12).
 	LossyLink bool
 
-	// Outranked says that it leads alone too, by a better Title (P37).
+	// Outranked says that it was seen to lead alone too, by a better Title. That outlasts the agent,
+	// and a partition (P37).
 	Outranked bool
 
 	PeerReachable bool   `json:"Peer"`         // its peer port answers

@@ -21,8 +21,9 @@ func (t Title) Outranks(other Title) bool {
 		moved = cmp.Compare(t.boundAt(), other.boundAt())
 	}
 	forcedLater := cmp.Compare(t.Term>>32, other.Term>>32)
-	return cmp.Or(moved, forcedLater, cmp.Compare(t.Generation, other.Generation),
-		cmp.Compare(other.Member, t.Member)) > 0
+	claimedLater := cmp.Compare(max(t.Generation, t.Token.Generation),
+		max(other.Generation, other.Token.Generation))
+	return cmp.Or(moved, forcedLater, claimedLater, cmp.Compare(other.Member, t.Member)) > 0
 }
 
 // boundAt is the generation at which the member got its record. One that an order has made anew

@@ -13,6 +13,7 @@ func TestTitles(t *testing.T) {
 		"forced beside the survivor":          {title(idB, "rec", 3, 0, 6<<32+1), title(idA, "rec", 3, 4, 9)},
 		"forced later":                        {title(idB, "rec", 3, 8, 8<<32+1), title(idA, "rec", 5, 6, 6<<32+9)},
 		"the survivor, and one by hand":       {title(idB, "rec", 3, 4, 7), title(idA, "rec", 3, 0, 9)},
+		"a survivor without a report":         {title(idB, "rec", 5, 0, 7), title(idA, "rec", 3, 4, 9)},
 		"the store has forgotten a claim":     {title(idA, "rec", 3, 4, 7), title(idB, "rec", 3, 4, 9)},
 	} {
 		if !c.goesOn.Outranks(c.stops) || c.stops.Outranks(c.goesOn) {
@@ -21,7 +22,8 @@ func TestTitles(t *testing.T) {
 	}
 }
 
-// An outranked member stays stopped although its own record names it, until that names the other.
+// An outranked member stays stopped although its own record names it, until that names the other
+// one, or the other one has stopped.
 func TestOutrankedMemberStops(t *testing.T) {
 	s := after(Alone, func(s *State) { s.Obs.Outranked = true }, Event{Kind: Tick})
 	same(t, "the reason", s.Why, SplitBrain)
@@ -31,6 +33,10 @@ func TestOutrankedMemberStops(t *testing.T) {
 	s.ArbiterAction = ReadRecord
 	s, _ = Step(s, read)
 	same(t, "the fence under its own record", s.Fence.Why, SplitBrain)
+	gone := s
+	gone.Obs.Outranked, gone.ArbiterAction = false, ReadRecord
+	gone, _ = Step(gone, read)
+	same(t, "the action when the other member has stopped", gone.SiteAction, Release)
 	read.Record = Retired(recordOf(idB, "theirs"), "gone", Stamp{Nonce: "n"})
 	s.ArbiterAction = ReadRecord
 	s, _ = Step(s, read)

@@ -76,9 +76,14 @@ func (m *machine) onRecordFenced() {
 			s.Why = m.waitingReason()
 		}
 		m.onRecordLost()
-	case s.Fence.endsWithRejoin() && s.idleUnderLocks() && m.whyOverridden() == None:
+	case s.fenceYieldsToRecord() && s.idleUnderLocks() && m.whyOverridden() == None:
 		m.allowStart(Action{}) // the record names this member again
 	}
+}
+
+// fenceYieldsToRecord says whether a record that names this member ends its fence (P16, P37).
+func (s *State) fenceYieldsToRecord() bool {
+	return s.Fence.endsWithRejoin() || s.Fence.Why == SplitBrain && !s.Obs.Outranked
 }
 
 // idleUnderLocks says whether the locks are held, and nothing works on the data.

@@ -28,7 +28,11 @@ func (m *machine) finishStartCheck() {
 func (m *machine) whyOutdated() Reason {
 	s, rec, d := &m.s, m.s.Rec, m.s.Data
 	switch {
-	case !s.recordCurrent() || d.Problem != None || m.hasOrder() || m.forcedUnconfirmed():
+	case d.Problem != None || m.hasOrder() || m.forcedUnconfirmed():
+		return None
+	case s.Obs.Outranked:
+		return SplitBrain
+	case !s.recordCurrent():
 		return None
 	case s.foundedInUse():
 		return None

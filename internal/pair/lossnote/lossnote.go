@@ -43,7 +43,7 @@ func Write(dataDir string, id uint64) error {
 	default:
 		// Each cluster that is founded at one URL has the same member ID.
 		created, err := member.CreatedAt(dataDir)
-		if err != nil || !created.After(former.ModTime()) {
+		if errors.Is(err, fs.ErrNotExist) || err == nil && !created.After(former.ModTime()) {
 			return nil
 		}
 	}

@@ -159,8 +159,10 @@ func (db *database) readMembers(t *tree) error {
 	}
 	return t.each(bucketKey, true, func(e Element) (bool, error) {
 		db.revisions++
-		// A higher revision shows that others were compacted.
-		if len(e.Key) >= 8 && binary.BigEndian.Uint64(e.Key) > newClusterRevisions {
+		if len(e.Key) >= 8 {
+			db.newest = max(db.newest, int64(binary.BigEndian.Uint64(e.Key)))
+		}
+		if db.newest > newClusterRevisions { // then others were compacted
 			db.revisions = newClusterRevisions + 1
 		}
 		return db.revisions > newClusterRevisions, nil

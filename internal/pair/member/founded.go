@@ -19,8 +19,8 @@ const (
 // inUse says whether a cluster of one member, which served until then, is not plainly new. After an
 // error it counts as in use.
 func (db *database) inUse(dataDir string, until time.Time) (bool, error) {
-	if restored := uint64(db.revisions) > db.applied; restored {
-		return false, nil // revisions are counted no further than the limit
+	if restored := uint64(db.newest) > db.applied+1; restored { // an entry adds one at most
+		return db.applied > newClusterRevisions, nil
 	}
 	if db.revisions == 0 || db.revisions > newClusterRevisions {
 		return db.revisions > 0, nil

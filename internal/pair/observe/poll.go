@@ -57,7 +57,6 @@ type Poller struct {
 	// peerArmed, peerPreferred and peerWhy are as in Obs.
 	peerArmed, peerPreferred bool
 	peerWhy                  failover.Reason
-	rival                    rival
 	vitals                   vitalSigns
 	other                    otherMember
 
@@ -65,6 +64,7 @@ type Poller struct {
 	olderToken atomic.Int64
 
 	history localHistory // only pollLocal uses this
+	rival   rival
 
 	processMu        sync.Mutex // one readProcess at a time
 	warnedStaleReads bool       // so that readProcess logs this once
@@ -173,7 +173,7 @@ func (p *Poller) TakeObservation() (o failover.Obs, readNow bool) {
 	o.PeerArmed = p.peerArmed
 	o.PeerPreferred = p.peerPreferred
 	o.PeerWhy = p.peerWhy
-	o.Outranked = p.rival.outranks(&o, time.Now())
+	o.Outranked = isAbout(p.stateFile.Site().Outranked, &o)
 	o.Stalled = p.stalled(time.Now())
 	sick := p.sickness(time.Now())
 	o.Impaired = sick.impaired

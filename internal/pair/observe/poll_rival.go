@@ -3,6 +3,7 @@ package observe
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -13,6 +14,7 @@ import (
 	etcdapi "twok/internal/etcd/api"
 	"twok/internal/pair/agentreport"
 	"twok/internal/pair/failover"
+	"twok/internal/pair/statefile"
 	pairtoken "twok/internal/pair/token"
 )
 
@@ -25,55 +27,100 @@ const (
 	rivalGrace = 3 * time.Second
 )
 
-// rival is another member that leads alone, by a better title.
+// rival is what the polls of the other member have shown in a row. Only lookForRival uses it.
 type rival struct {
-	since time.Time // zero: there is none
-	etcd  uint32    // the local etcd that it was compared with, as Obs.StartID
+	leadsSince time.Time // alone, and by a better title
+	goneSince  time.Time
 }
 
-// outranks is the value of Obs.Outranked.
-func (r rival) outranks(o *failover.Obs, now time.Time) bool {
-	return !r.since.IsZero() && r.etcd == o.StartID && now.Sub(r.since) >= rivalGrace
+// lasts says whether something that holds now has held for the grace, and keeps since up to date.
+func lasts(since *time.Time, holds bool, now time.Time) bool {
+	switch {
+	case !holds:
+		*since = time.Time{}
+	case since.IsZero():
+		*since = now
+	}
+	return holds && now.Sub(*since) >= rivalGrace
 }
 
-// lookForRival asks the other member only while this one leads alone and that one's port answers.
+// isAbout says whether a verdict concerns the data that etcd has shown last, or none has yet.
+func isAbout(v statefile.Outranked, o *failover.Obs) bool {
+	return v.Member != 0 && v.Member == o.Member && o.Term>>32 <= v.Term>>32 && o.Voters.Count <= 1
+}
+
+// lookForRival keeps the verdict in the state file up to date.
 func (p *Poller) lookForRival(ctx context.Context, _ int) {
 	o := p.Observation()
-	outranked := false
-	if o.Leader != 0 && o.Leader == o.Member && o.Voters.Count == 1 && o.PeerReachable {
+	before := p.stateFile.Site().Outranked
+	verdict := before
+	switch {
+	case isAbout(before, &o):
+		if !before.SameRecord {
+			return
+		}
+		other, _ := p.otherLoneVoter(ctx, o.Member) // an etcd that is kept down does not answer
+		if lasts(&p.rival.goneSince, other.ID == 0, time.Now()) {
+			verdict = statefile.Outranked{}
+		}
+	case o.Leader != 0 && o.Leader == o.Member && o.Voters.Count == 1 && o.PeerReachable:
 		var err error
-		if outranked, err = p.isOutranked(ctx, &o); err != nil {
+		if verdict, err = p.compareTitles(ctx, &o); err != nil {
 			p.log.Debug("it is not known whether the other member leads alone", zap.Error(err))
 			return // a lost answer does not begin the grace anew
 		}
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	switch {
-	case !outranked:
+		if !lasts(&p.rival.leadsSince, verdict.Member != 0, time.Now()) {
+			verdict = statefile.Outranked{}
+		}
+	default:
+		verdict = statefile.Outranked{}
 		p.rival = rival{}
-	case p.rival.since.IsZero() || p.rival.etcd != o.StartID:
-		p.rival = rival{since: time.Now(), etcd: o.StartID}
+	}
+	if verdict == before {
+		return
+	}
+	p.rival = rival{}
+	if verdict.Member != 0 {
 		p.log.Error("the other member leads alone too, and has precedence")
+	}
+	err := p.stateFile.UpdateSite(func(s *statefile.Site) bool {
+		s.Outranked = verdict
+		return true
+	})
+	if err != nil {
+		p.log.Warn("the other member's precedence could not be stored", zap.Error(err))
 	}
 }
 
-func (p *Poller) isOutranked(ctx context.Context, o *failover.Obs) (bool, error) {
+func (p *Poller) otherPeerURLs() (urls []string) {
+	for _, m := range p.stateFile.Site().Other {
+		urls = append(urls, m.PeerURLs...)
+	}
+	return urls
+}
+
+// otherLoneVoter returns the other member if its peer port lists it as the only voter, or else the
+// zero value. That port answers without a leader and without a login.
+func (p *Poller) otherLoneVoter(ctx context.Context, self uint64) (etcdapi.Member, error) {
 	ctx, cancel := context.WithTimeout(ctx, MemberTimeout)
 	defer cancel()
-	var peerURLs []string
-	for _, m := range p.stateFile.Site().Other {
-		peerURLs = append(peerURLs, m.PeerURLs...)
+	listed, _, err := etcdapi.First(ctx, p.otherPeerURLs(), p.cfg.Dialer.PeerMembers)
+	voters := slices.DeleteFunc(listed, func(m etcdapi.Member) bool { return m.Learner })
+	if len(voters) != 1 || voters[0].ID == self {
+		return etcdapi.Member{}, err
 	}
-	// The peer port answers without a leader and without a login, and shows a loser or a learner.
-	listed, _, err := etcdapi.First(ctx, peerURLs, p.cfg.Dialer.PeerMembers)
-	if err != nil {
-		return false, err
+	return voters[0], nil
+}
+
+// compareTitles returns the zero value unless the other member leads alone, and has precedence.
+func (p *Poller) compareTitles(ctx context.Context,
+	o *failover.Obs) (v statefile.Outranked, _ error) {
+	voter, err := p.otherLoneVoter(ctx, o.Member)
+	if voter.ID == 0 {
+		return v, err
 	}
-	voter, isLone := loneVoter(listed)
-	if !isLone || voter.ID == o.Member {
-		return false, nil
-	}
+	ctx, cancel := context.WithTimeout(ctx, MemberTimeout)
+	defer cancel()
 	askOther := func(ctx context.Context, url string) (failover.Title, error) {
 		c, closer, err := p.cfg.Dialer.Client(url)
 		if err != nil {
@@ -84,22 +131,15 @@ func (p *Poller) isOutranked(ctx context.Context, o *failover.Obs) (bool, error)
 	}
 	theirs, _, err := etcdapi.First(ctx, etcdapi.Dialable(voter.ClientURLs, voter.PeerURLs), askOther)
 	if err != nil || theirs.Member == 0 {
-		return false, err
+		return v, err
 	}
 	p.RequestRecordRead()
 	mine, err := titleOf(ctx, p.cfg.Local, o.Member, o.Cluster)
-	return err == nil && mine.Member != 0 && theirs.Outranks(mine), err
-}
-
-func loneVoter(listed []etcdapi.Member) (voter etcdapi.Member, isLone bool) {
-	voters := 0
-	for _, m := range listed {
-		if !m.Learner {
-			voter = m
-			voters++
-		}
+	if err != nil || mine.Member == 0 || !theirs.Outranks(mine) {
+		return v, err
 	}
-	return voter, voters == 1
+	return statefile.Outranked{Member: mine.Member, Term: mine.Term,
+		SameRecord: mine.Token.RecordID == theirs.Token.RecordID}, nil
 }
 
 // titleOf returns the zero value unless this member of this cluster answers, leads, and has been in

@@ -83,6 +83,8 @@ type Site struct {
 
 	// FencedAsNew: the cluster that etcd has founded here is kept down, and so does not age (P23).
 	FencedAsNew bool `json:"fenced_as_new,omitempty"`
+	// Outranked is why this member must not lead alone, although its record may name it (P37).
+	Outranked Outranked `json:"outranked,omitzero"`
 	// SetAside: the rejoin that is under way has begun from an empty log (P13).
 	SetAside bool `json:"set_aside,omitempty"`
 
@@ -90,6 +92,15 @@ type Site struct {
 	EtcdLog etcdprocess.Log `json:"etcd_log,omitzero"`
 	// EtcdFiles is what the running etcd has read, so that the next agent can tell a change too.
 	EtcdFiles etcdprocess.Loaded `json:"etcd_files,omitzero"`
+}
+
+// Outranked describes data whose member has met another lone leader with a better title. It is void
+// for other data: after a rejoin or a forced claim, and in a pair.
+type Outranked struct {
+	Member uint64 `json:"member_id"`
+	Term   uint64 `json:"term"`
+	// SameRecord says that both were bound to one record, which decides once the other one is gone.
+	SameRecord bool `json:"same_record"`
 }
 
 // read reads the file. The state is empty if there is no file, and after an error.

@@ -43,8 +43,9 @@ type agent struct {
 	// Kept beside the data.
 	own         failover.Own
 	seen        map[string]uint64
-	knowsURLs   bool   // the own peer URLs
-	peerVersion uint32 // of the other etcd; zero: it was never seen
+	outranked   failover.Title // this member's own, when it met a better one
+	knowsURLs   bool           // the own peer URLs
+	peerVersion uint32         // of the other etcd; zero: it was never seen
 
 	obs     failover.Obs
 	swapBad int // how the next swap ends: see swapFault
@@ -58,7 +59,7 @@ type agent struct {
 	overriddenFor int    // ticks since it read that somebody else was named, while its member leads alone; zero: it has not
 	overriddenInc uint32 // that member's process
 	pause         pauseTimer
-	rivalSince    int   // the tick from which it has seen a better title; zero: it sees none
+	rivalSince    int   // the tick from which it has seen what would change outranked; zero: it does not
 	shown         shown // Off.Fence: the record as it last named this member
 }
 

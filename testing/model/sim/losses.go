@@ -37,7 +37,12 @@ func (a *agent) noteLostWrites(before failover.Phase) {
 	d.reported = true
 	w.tally.Reported++
 	w.logf("%s reports lost writes", a.s.name)
-	if !w.meddled && w.off == (Off{}) {
+	// After a claim that had no effect, a leader of the pair looks like one that has elected itself.
+	inDoubt := d.hs.vote == d.id && a.st.Phase == failover.Preparing && !a.st.Data.NeedsNobody &&
+		a.st.Rec.Generation > d.db.token.Generation+1
+	if inDoubt {
+		w.tally.Doubted++
+	} else if !w.meddled && w.off == (Off{}) {
 		w.violation("%s reports lost writes, and the store has forgotten nothing", a.s.name)
 	}
 }

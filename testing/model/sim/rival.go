@@ -21,18 +21,28 @@ func (w *world) title(from, of int) failover.Title {
 		Generation: n.s.report.generation}
 }
 
-// isOutranked is Obs.Outranked.
+// isOutranked is Obs.Outranked. The verdict is kept beside the data.
 func (a *agent) isOutranked() bool {
-	w, i := a.s.w, a.s.i
-	mine, theirs := w.title(i, i), w.title(i, 1-i)
-	if w.off.Rival || mine.Member == 0 || theirs.Member == 0 || !theirs.Outranks(mine) {
+	w, s := a.s.w, a.s
+	mine, theirs := w.title(s.i, s.i), w.title(s.i, 1-s.i)
+	holds := a.outranked.Member == s.disk.id && s.disk.hs.term>>32 <= a.outranked.Term>>32
+	changes := !w.off.Rival && mine.Member != 0 && theirs.Member != 0 && theirs.Outranks(mine)
+	if holds { // no schedule has rivals of two records
+		changes = theirs.Member == 0
+	}
+	switch {
+	case !changes:
 		a.rivalSince = 0
-		return false
-	}
-	if a.rivalSince == 0 {
+	case a.rivalSince == 0:
 		a.rivalSince = w.now
+	case w.now-a.rivalSince >= rivalGrace:
+		a.rivalSince = 0
+		a.outranked = mine
+		if holds {
+			a.outranked = failover.Title{}
+		}
 	}
-	return w.now-a.rivalSince >= rivalGrace
+	return holds && a.outranked.Member != 0
 }
 
 // checkRivals counts only the ticks in which both agents are able to act.

@@ -73,6 +73,7 @@ type tally struct {
 	BegunAnew     int // rejoins from an empty log, because etcd did not start on the kept one
 	Provoked      int // snapshots that an agent has made etcd take
 	Reported      int // data with lost writes
+	Doubted       int // of those, the ones that the record cannot tell from a former leader's
 	Losses        int // rejoins of such data, after an assumption was broken
 }
 
@@ -93,6 +94,7 @@ func (t *tally) add(o tally) {
 	t.BegunAnew += o.BegunAnew
 	t.Provoked += o.Provoked
 	t.Reported += o.Reported
+	t.Doubted += o.Doubted
 	t.Losses += o.Losses
 }
 
