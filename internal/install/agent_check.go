@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
@@ -32,8 +31,8 @@ func checkAgent(ctx context.Context, in *installation, trial *systemd.Trial) err
 		return cmp.Or(err, fmt.Errorf("parse the result of the check: %w", jerr))
 	}
 	for i, r := range report.Checks {
-		fixedByDropIn := r.Name == "etcd-restart" || r.Name == "start-limit" ||
-			r.Name == "etcd-environment" && r.State == check.Refused
+		fixedByDropIn := preflight.Is(r.Name, preflight.SetByDropIn) ||
+			preflight.Is(r.Name, preflight.RefusedUntilDropIn) && r.State == check.Refused
 		if in.hooksEtcd && fixedByDropIn {
 			report.Checks[i].State = check.OK
 		}
@@ -51,7 +50,7 @@ func checkAgent(ctx context.Context, in *installation, trial *systemd.Trial) err
 	}
 	if refused := check.Names(report.Checks, check.Refused); len(refused) > 0 {
 		err := fmt.Errorf("nothing was installed: these checks failed: %s", strings.Join(refused, ", "))
-		byArbiter := slices.Contains(refused, "arbiter-probe") || slices.Contains(refused, "record")
+		byArbiter := preflight.Any(report.Checks, preflight.UsesArbiter, check.Refused)
 		if missing := in.missingArbiterFiles(); missing != "" && byArbiter {
 			err = fmt.Errorf("%w. If the arbiter has its own CA and a token, copy them here: "+
 				"there is no %s", err, missing)
@@ -59,7 +58,7 @@ func checkAgent(ctx context.Context, in *installation, trial *systemd.Trial) err
 		return ui.Hint(err,
 			"docs/reasons.md#check-"+refused[0]+" explains the first one; --skip-check installs anyway")
 	}
-	if slices.Contains(check.Names(report.Checks, check.OK), "etcd-restart") {
+	if preflight.Any(report.Checks, preflight.OfRestarter, check.OK) {
 		return nil
 	}
 	fmt.Fprintln(w, "\ntwok cannot tell whether anything restarts etcd when it exits. The agent "+

@@ -19,6 +19,7 @@ import (
 	"twok/internal/pair/bind"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/force"
+	"twok/internal/pair/preflight"
 	"twok/internal/pair/statefile"
 	"twok/internal/pair/stores"
 	"twok/internal/status"
@@ -36,22 +37,19 @@ const (
 	toNewArbiter
 )
 
-// checksOfPair refuse while a member is out or the record is gone. A move is what ends that.
-var checksOfPair = []string{"record", "token", "voters", "other-member", "rejoin",
-	"mixed-versions", "etcd-answers", "etcd-process", "locks", "stored-members", "takeover"}
-
-// checksForMove leaves those out, unless a pair that has its record only gets a new token.
+// checksForMove leaves out what is wrong with the pair, because a move is what ends that. A pair
+// that has its record and only gets a new token keeps all results.
 func (in *installation) checksForMove(ctx context.Context, all []check.Result) []check.Result {
 	if in.move == noMove {
 		return all
 	}
 	st, _, err := AgentHealth(ctx, in.get("health-listen"))
-	hasRecord := !slices.Contains(check.Names(all, check.Refused), "record")
+	hasRecord := !preflight.Any(all, preflight.OfRecord, check.Refused)
 	if in.move == toSameArbiter && hasRecord && err == nil && st.Whole {
 		return all
 	}
 	return slices.DeleteFunc(all, func(r check.Result) bool {
-		return r.State != check.OK && slices.Contains(checksOfPair, r.Name)
+		return r.State != check.OK && preflight.Is(r.Name, preflight.OfPair)
 	})
 }
 

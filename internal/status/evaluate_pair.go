@@ -10,6 +10,7 @@ import (
 	etcdapi "twok/internal/etcd/api"
 	"twok/internal/pair/agentreport"
 	"twok/internal/pair/failover"
+	"twok/internal/pair/preflight"
 	"twok/internal/ui"
 )
 
@@ -120,7 +121,7 @@ func (ev *evaluation) claimOrder(leader string) []Member {
 		return len(ev.filter(newer)) > 0
 	}
 	untried := func(c agentreport.Check) bool {
-		return c.Name == "next-start" && c.State == check.Warning.String()
+		return preflight.Is(c.Name, preflight.WarnsOfNewStart) && c.State == check.Warning.String()
 	}
 	rank := func(m Member) int {
 		switch {

@@ -10,6 +10,7 @@ import (
 	"twok/arbiter"
 	"twok/internal/daemon/check"
 	"twok/internal/pair/agentreport"
+	"twok/internal/pair/preflight"
 	"twok/internal/pair/recordtext"
 	"twok/internal/ui"
 )
@@ -54,8 +55,8 @@ func findings(p Pair) (all []finding) {
 	for _, state := range states {
 		for _, m := range p.Members {
 			for _, c := range m.Checks {
-				// The check token only repeats the reason that the table shows.
-				if c.State != state.String() || c.Name == "token" && m.Reason != "" {
+				isInTable := preflight.Is(c.Name, preflight.OfArming) && m.Reason != ""
+				if c.State != state.String() || isInTable {
 					continue
 				}
 				i := slices.IndexFunc(all, func(f finding) bool { return f.Check == c })
@@ -119,7 +120,7 @@ func claimsText(r *arbiter.Record, now time.Time, maxRows int) string {
 func fillScreen(text string, p Pair, now time.Time, maxRows int) string {
 	var rest []finding
 	for _, f := range findings(p) {
-		if f.Name == "snapshots" { // it can mean two writers, so it is shown even if it does not fit
+		if preflight.Is(f.Name, preflight.Urgent) { // shown even if it does not fit
 			text += f.text()
 		} else {
 			rest = append(rest, f)

@@ -69,7 +69,7 @@ func TestStatusWithChecks(t *testing.T) {
 		got := c.core
 		facts := statusFacts{mode: daemon.Enforce, phase: got.Phase(), armed: got.Armed, why: got.Why(),
 			checks: &observe.Results{All: rs, Barring: preflight.Barring(rs, nil, false)}}
-		got.Checks, got.Warnings = facts.checks.Shown(true)
+		got.Checks, got.Warnings = facts.checks.Shown(observe.Standing{})
 		got.show(facts.verdict())
 		a.status.Store(&got)
 		if got.Armed != c.want.Armed || got.Unprotected != c.want.Unprotected || got.Reason != c.want.Reason || got.Remedy != c.want.Remedy || got.Role != c.want.Role || got.Whole != c.want.Whole {

@@ -14,6 +14,7 @@ import (
 	"twok/internal/daemon"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
+	"twok/internal/pair/observe"
 	"twok/internal/pair/preflight"
 	"twok/internal/pair/statefile"
 	pairtoken "twok/internal/pair/token"
@@ -69,7 +70,7 @@ func (a *Agent) nextStatus(s *failover.State, p etcdprocess.Process, now time.Ti
 		st.Etcd.Error = a.poller.EtcdError()
 		st.Others = othersOf(a.stateFile.Site())
 		st.facts = a.statusFacts(s, p, now)
-		st.Checks, st.Warnings = st.facts.checks.Shown(s.Phase.InPair())
+		st.Checks, st.Warnings = st.facts.checks.Shown(observe.StandingOf(s))
 		a.showSlow(&st, s.Phase, now)
 		if st.facts.survivor != nil {
 			st.SurvivorError = st.facts.survivor.text

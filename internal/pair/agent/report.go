@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -11,6 +10,7 @@ import (
 	"twok/internal/daemon/check"
 	"twok/internal/pair/agentreport"
 	"twok/internal/pair/failover"
+	"twok/internal/pair/preflight"
 )
 
 const (
@@ -46,12 +46,6 @@ func reportActionFor(st Status) reportAction {
 	return reportPublished
 }
 
-// checksOfReason are the checks whose refusal repeats the status's reason, but up to a minute late.
-var checksOfReason = []string{"token", "record", "arbiter-probe", "arbiter-circular"}
-
-// checksOfRejoin refuse while the member rejoins, and are run again only after some seconds.
-var checksOfRejoin = []string{"etcd-process", "etcd-answers", "voters"}
-
 // Report is the part of a status that an agent keeps in etcd.
 func (s Status) Report() agentreport.Report {
 	r := agentreport.Report{Armed: s.Armed, Reason: s.Reason, Remedy: s.Remedy, Role: s.Role,
@@ -59,9 +53,8 @@ func (s Status) Report() agentreport.Report {
 		Weight: s.Weight, EitherFirst: s.EitherFirst, LastTakeover: s.LastTakeover, Stuck: s.Stuck,
 		Paused: s.Paused, Drain: s.Drain, LostWrites: s.LostWrites}
 	for _, c := range s.Checks {
-		repeats := c.State == check.Refused && slices.Contains(checksOfReason, c.Name)
-		outdated := s.Armed && slices.Contains(checksOfRejoin, c.Name) && c.State == check.Refused
-		if !repeats && !outdated && (c.State == check.Warning || c.State == check.Refused) {
+		isNews := c.State == check.Refused && !preflight.Is(c.Name, preflight.RepeatsReason)
+		if isNews || c.State == check.Warning {
 			r.Checks = append(r.Checks, agentreport.Check{Name: c.Name, State: c.State.String(),
 				Detail: c.Detail, Remedy: c.Remedy})
 		}

@@ -13,6 +13,7 @@ import (
 	"twok/internal/pair/agentreport"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/observe"
+	"twok/internal/pair/preflight"
 	"twok/internal/ui"
 )
 
@@ -298,18 +299,13 @@ func (f *statusFacts) loginRefused() verdict {
 	return v
 }
 
-// causingChecks are the checks whose refusal shows that a wait for this reason will not end.
-var causingChecks = map[failover.Reason]string{
-	failover.TokenMissing: "other-member", failover.TokenPending: "other-member",
-	failover.RecordMissing: "other-member", failover.EtcdUnseen: "settings",
-}
-
+// causingCheck finds a check whose refusal shows that the wait for the reason will not end.
 func (f *statusFacts) causingCheck() int {
 	if f.checks == nil {
 		return -1
 	}
 	return slices.IndexFunc(f.checks.All, func(r check.Result) bool {
-		return r.Name == causingChecks[f.why] && r.State == check.Refused
+		return r.State == check.Refused && slices.Contains(preflight.Lookup(r.Name).HoldsUp, f.why)
 	})
 }
 

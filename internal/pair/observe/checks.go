@@ -85,8 +85,22 @@ type Results struct {
 	Barring []check.Result
 	// DiskFailure is the error of a disk that has failed, or nil.
 	DiskFailure error
-	// outOfPair says that the pass began while a member was out, or there was no leader.
-	outOfPair bool
+	// madeIn is the member's standing throughout the pass. It is zero if that has changed meanwhile.
+	madeIn Standing
+}
+
+// Standing is the state of a member that the results of a preflight.OfPair check depend on.
+type Standing struct {
+	InPair     bool // it is one of two voters with a leader
+	Generation uint64
+}
+
+// StandingOf is the standing of a member in this state.
+func StandingOf(s *failover.State) Standing { return Standing{s.Phase.InPair(), s.Rec.Generation} }
+
+func (ins *Inspector) standing() Standing {
+	v := ins.agent.View()
+	return Standing{v.Phase.InPair(), v.Generation}
 }
 
 // SetProbe stores the outcome of the agent's probe of the store.
@@ -130,8 +144,8 @@ func (c *Checks) FillArbiterFacts(a *preflight.Arbiter) {
 }
 
 // Shown returns the results and the warnings for a status, in which they are never null.
-// When the pair is whole again, what an earlier pass says of a member's absence is outdated.
-func (s *Results) Shown(inPair bool) ([]check.Result, []string) {
+// What was wrong with the pair in another standing is outdated once the member is in the pair.
+func (s *Results) Shown(now Standing) ([]check.Result, []string) {
 	if s == nil {
 		return []check.Result{}, []string{}
 	}
@@ -139,13 +153,12 @@ func (s *Results) Shown(inPair bool) ([]check.Result, []string) {
 	for _, r := range s.Barring {
 		warnings = append(warnings, r.Name+": "+r.Detail)
 	}
-	if !inPair || !s.outOfPair {
+	if !now.InPair || s.madeIn == now {
 		return s.All, warnings
 	}
 	results := slices.Clone(s.All)
 	for i, r := range results {
-		ofAbsence := slices.Contains([]string{"other-member", "rejoin", "token", "voters"}, r.Name)
-		if ofAbsence && r.State != check.OK && !r.Bars {
+		if preflight.Is(r.Name, preflight.OfPair) && r.State != check.OK && !r.Bars {
 			results[i] = check.Result{Name: r.Name, State: check.NotChecked,
 				Detail: "not checked since both members became available", Remedy: "wait a moment"}
 		}
@@ -171,8 +184,8 @@ func (ins *Inspector) runChecks(ctx context.Context) {
 	}
 	for {
 		sections := ins.Checks.criticalSections.Load()
+		began := ins.standing()
 		if ins.outsideCriticalSection() || ins.fencedAndBarred() {
-			outOfPair := !ins.agent.View().Phase.InPair()
 			certs := [2][]byte{
 				presentedCertificate(ins.cfg().Dialer.ClientTLS),
 				presentedCertificate(ins.cfg().Dialer.PeerTLS),
@@ -195,7 +208,11 @@ func (ins *Inspector) runChecks(ctx context.Context) {
 			ins.agent.OnFacts(&f)
 			ins.Checks.nextStartUnsafe.Store(f.Process.Next.Unsafe)
 			rs := preflight.Run(&f)
-			ins.Checks.setResults(rs, f.DiskFailure(), ins.awaitsRejoin(), outOfPair)
+			madeIn := began
+			if ins.standing() != began {
+				madeIn = Standing{}
+			}
+			ins.Checks.setResults(rs, f.DiskFailure(), ins.awaitsRejoin(), madeIn)
 			ins.Checks.complete.Store(true)
 			changed := ins.logChanges(rs, before, logged)
 			switch {
@@ -207,12 +224,13 @@ func (ins *Inspector) runChecks(ctx context.Context) {
 				wait = checkInterval
 			}
 		}
-		sameCerts := func() bool {
-			return bytes.Equal(ownCerts[0], presentedCertificate(ins.cfg().Dialer.ClientTLS)) &&
+		unchanged := func() bool {
+			return ins.standing() == began &&
+				bytes.Equal(ownCerts[0], presentedCertificate(ins.cfg().Dialer.ClientTLS)) &&
 				bytes.Equal(ownCerts[1], presentedCertificate(ins.cfg().Dialer.PeerTLS))
 		}
 		if !daemon.Sleep(ctx, minCheckInterval) ||
-			!ins.Checks.sleep(ctx, wait-minCheckInterval, sameCerts) {
+			!ins.Checks.sleep(ctx, wait-minCheckInterval, unchanged) {
 			return
 		}
 	}
@@ -227,7 +245,7 @@ func (ins *Inspector) checkFiles(ctx context.Context) {
 	f.Peer.Own = preflight.InspectOwnCertificate(ins.cfg().Dialer.PeerTLS, "--peer-cert")
 	ins.Checks.nextStartUnsafe.Store(f.Process.Next.Unsafe)
 	barring := preflight.Barring(preflight.Run(&f), nil, false)
-	ins.Checks.setResults(barring, f.DiskFailure(), false, true)
+	ins.Checks.setResults(barring, f.DiskFailure(), false, Standing{})
 }
 
 // sleep waits for d, or until the phase changes or keepWaiting returns false. It returns false if
@@ -269,8 +287,7 @@ func (c *Checks) bars() bool {
 }
 
 // barringCheck names the first check that forbids the core to touch etcd, or is empty. Without a
-// leader free-space is left out, because the core measures the space itself, right before it needs
-// it, and then gives the reason disk-full.
+// leader those are left out that the core measures itself, because it then gives its own reason.
 func (c *Checks) barringCheck(etcd failover.EtcdState) string {
 	s := c.snapshot.Load()
 	led := etcd == failover.EtcdHasLeader
@@ -281,7 +298,7 @@ func (c *Checks) barringCheck(etcd failover.EtcdState) string {
 		return notCheckedYet
 	}
 	for _, r := range s.Barring {
-		if led || r.Name != "free-space" {
+		if led || !preflight.Is(r.Name, preflight.CoreMeasures) {
 			return r.Name
 		}
 	}
@@ -292,18 +309,17 @@ func (c *Checks) barringCheck(etcd failover.EtcdState) string {
 // yet.
 func (c *Checks) nextStartUntried() bool {
 	s := c.snapshot.Load()
-	return s != nil && slices.Contains(check.Names(s.All, check.Warning), "next-start")
+	return s != nil && preflight.Any(s.All, preflight.WarnsOfNewStart, check.Warning)
 }
 
 // setResults publishes the results of a pass. rejoining is as in preflight.Barring.
-func (c *Checks) setResults(rs []check.Result, diskFailure error, rejoining, outOfPair bool) {
+func (c *Checks) setResults(rs []check.Result, diskFailure error, rejoining bool, madeIn Standing) {
 	var before []check.Result
 	if s := c.snapshot.Load(); s != nil {
 		before = s.Barring
 	}
 	c.snapshot.Store(&Results{All: append([]check.Result{}, rs...),
-		Barring: preflight.Barring(rs, before, rejoining), DiskFailure: diskFailure,
-		outOfPair: outOfPair})
+		Barring: preflight.Barring(rs, before, rejoining), DiskFailure: diskFailure, madeIn: madeIn})
 }
 
 // logChanges logs the results that changed, and says whether any differs from the last pass. A

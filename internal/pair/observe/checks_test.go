@@ -159,12 +159,31 @@ func TestChecksSleep(t *testing.T) {
 	})
 }
 
-func TestAbsenceIsNotShownAfterTheRejoin(t *testing.T) {
-	for outOfPair, want := range map[bool]check.State{true: check.NotChecked, false: check.Refused} {
-		s := Results{outOfPair: outOfPair, All: []check.Result{
-			{Name: "other-member", State: check.Refused}, {Name: "free-space", State: check.Warning}}}
-		if got, _ := s.Shown(true); got[0].State != want || got[1].State != check.Warning {
-			t.Errorf("out of the pair %t: %+v", outOfPair, got)
+// One rule hides what a pass in another standing has found wrong with the pair.
+func TestOutdatedResultsAreNotShown(t *testing.T) {
+	out := Standing{Generation: 2}
+	in := Standing{InPair: true, Generation: 2}
+	for name, c := range map[string]struct {
+		madeIn, now Standing
+		want        check.State
+	}{
+		"after a rejoin":            {out, in, check.NotChecked},
+		"after a whole failover":    {Standing{InPair: true, Generation: 1}, in, check.NotChecked},
+		"made in this pair":         {in, in, check.Refused},
+		"while the member is out":   {out, out, check.Refused},
+		"as the member has to stop": {in, out, check.Refused},
+	} {
+		s := Results{madeIn: c.madeIn, All: []check.Result{
+			{Name: "other-member"}, {Name: "etcd-process"}, {Name: "etcd-answers"}, {Name: "voters"},
+			{Name: "stored-members", Bars: true}, {Name: "health-listen"}}}
+		shown, _ := s.Shown(c.now)
+		var got []check.State
+		for _, r := range shown {
+			got = append(got, r.State)
+		}
+		want := []check.State{c.want, c.want, c.want, c.want, check.Refused, check.Refused}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: %v, want %v", name, got, want)
 		}
 	}
 }

@@ -5,19 +5,31 @@ import (
 	"io/fs"
 	"slices"
 
+	"twok/internal/daemon/check"
 	"twok/internal/pair/failover"
-	"twok/walsurgery"
 )
 
-// readDataDir are the checks that a failed disk refuses with a remedy for something else.
-var readDataDir = []string{"wal-dir", "locks", "exchange", "free-space", "etcd-process",
-	"stored-members", "snapshots", "etcd-upgrade"}
-
-// needProcess are the checks of etcd's process, which is found by its database, and of what is
-// taken from it.
-var needProcess = []string{"settings", "etcd-signal", "etcd-restart", "start-limit",
-	"etcd-environment", "dependents", "initial-cluster", "next-start", "etcd-version", "etcd-flags",
-	"addresses", "token", "timing"}
+// blockedBy names the refused check that must pass before this one can see anything, so that one
+// cause gives one refusal. It returns "" if the check's own result stands. rs has a result for each
+// check.
+func (c Check) blockedBy(f *Facts, rs []check.Result) string {
+	noFiles := c.Is&ofFiles != 0 && (f.DiskFailure() != nil || f.lacksAccess())
+	noProcess := c.Is&ofProcess != 0 && f.lacksAccess()
+	if !noFiles && !noProcess && (c.needs == nil || c.needs(f)) {
+		return ""
+	}
+	first := c
+	for i, other := range checks {
+		isEarlier := other.cause != 0 && (first.cause == 0 || other.cause < first.cause)
+		if isEarlier && rs[i].State == check.Refused {
+			first = other
+		}
+	}
+	if first.Name == c.Name {
+		return ""
+	}
+	return first.Name
+}
 
 // lacksAccess says whether this user may not enter the data directory.
 func (f *Facts) lacksAccess() bool {
@@ -25,76 +37,45 @@ func (f *Facts) lacksAccess() bool {
 	return errors.Is(f.Dir.Err, fs.ErrPermission) || isClosed
 }
 
-// blockedBy names the refused check that must pass before the named check can see anything, so that
-// one cause gives one refusal. It returns "" if the check's own result stands.
-func blockedBy(f *Facts, name string, refused func(name string) bool) string {
-	noDir := errors.Is(f.Dir.Err, fs.ErrNotExist) || f.Etcd.Dir != ""
-	noEtcd := !f.Process.Running && f.Process.Err == nil
-	neverRan := errors.Is(f.Locks.DB, fs.ErrNotExist)
-	var missing bool // what the check evaluates is not there
-	switch name {
-	case "exchange":
-		missing = noDir || neverRan && f.Trial == Trial{}
-	case "wal-dir", "locks":
-		missing = neverRan && f.Trial.Link == "" && f.Trial.Mount == ""
-	case "free-space":
-		missing = neverRan && !errors.Is(f.Space.Err, walsurgery.ErrNoSpace)
-	case "etcd-process":
-		missing = noDir
-	case "etcd-signal", "etcd-restart", "start-limit", "initial-cluster", "next-start",
-		"etcd-environment", "dependents":
-		missing = noEtcd
-	case "etcd-version", "etcd-upgrade":
-		missing = noEtcd && f.Process.VersionErr != nil && f.Process.Command == nil
-	case "etcd-flags":
-		missing = noEtcd && f.Process.FlagsErr != nil && f.Process.Command == nil
-	case "etcd-answers", "voters", "addresses", "takeover":
-		missing = f.Etcd.Err != nil
-	case "stored-members":
-		missing = f.Etcd.Err != nil || noDir
-	case "snapshots":
-		missing = noEtcd && f.Process.Version == "" && f.Voters.Detail == ""
-	case "other-member":
-		missing = len(f.Other) == 0
-	case "rejoin":
-		missing = !f.Rejoin.Tried || refused("etcd-answers")
-	case "mixed-versions":
-		missing = len(f.Other) == 0 || noDir
-	case "arbiter-circular":
-		missing = f.Etcd.Err != nil && !f.Arbiter.IsCircular
-	case "arbiter-certificate":
-		missing = slices.ContainsFunc(f.Arbiter.Certificates.Served,
-			func(c Certificate) bool { return c.Err != nil })
-	case "record":
-		missing = f.Etcd.Err != nil && f.Arbiter.Status == failover.Absent ||
-			f.Arbiter.ProbeErr != nil && f.Arbiter.ReadErr != nil
-	case "token":
-		switch f.Arbiter.Reason {
-		case failover.StoreNotTried, failover.StoreUntrusted, failover.EtcdUnsafe, failover.EtcdAlarm:
-			missing = true
-		case failover.None:
-			missing = !f.Arbiter.Alone
-		default:
-			missing = !f.Arbiter.Evaluated || f.Etcd.Dir != ""
-		}
+// The values of Check.needs. Each says whether what it is named after is there.
+
+func aDirectory(f *Facts) bool   { return !errors.Is(f.Dir.Err, fs.ErrNotExist) }
+func theDataDir(f *Facts) bool   { return aDirectory(f) && f.Etcd.Dir == "" }
+func aDatabase(f *Facts) bool    { return !errors.Is(f.Locks.DB, fs.ErrNotExist) }
+func aWAL(f *Facts) bool         { return aDatabase(f) || f.Trial.Link+f.Trial.Mount != "" }
+func aTrial(f *Facts) bool       { return theDataDir(f) && (aDatabase(f) || f.Trial != Trial{}) }
+func aSize(f *Facts) bool        { return aDatabase(f) || checkFreeSpace(f).Bars }
+func aProcess(f *Facts) bool     { return f.Process.Running || f.Process.Err != nil }
+func aProgram(f *Facts) bool     { return aProcess(f) || f.Process.Command != nil }
+func aVersion(f *Facts) bool     { return aProgram(f) || f.Process.VersionErr == nil }
+func etcdsVersion(f *Facts) bool { return aVersion(f) && !f.Process.K3s }
+func someFlags(f *Facts) bool    { return aProgram(f) || f.Process.FlagsErr == nil }
+func etcdsFlags(f *Facts) bool   { return someFlags(f) && !f.Process.K3s }
+func anAnswer(f *Facts) bool     { return f.Etcd.Err == nil }
+func bothLists(f *Facts) bool    { return anAnswer(f) && theDataDir(f) }
+func raftVoters(f *Facts) bool   { return aProcess(f) || f.Process.Version+f.Voters.Detail != "" }
+func anotherVoter(f *Facts) bool { return len(f.Other) > 0 }
+func bothMembers(f *Facts) bool  { return anotherVoter(f) && theDataDir(f) }
+func bothStores(f *Facts) bool   { return anAnswer(f) || f.Arbiter.IsCircular }
+func rejoinCalls(f *Facts) bool  { return f.Rejoin.Tried && checkEtcdAnswers(f).State == check.OK }
+
+func theArbitersChain(f *Facts) bool {
+	unseen := func(c Certificate) bool { return c.Err != nil }
+	return !slices.ContainsFunc(f.Arbiter.Certificates.Served, unseen)
+}
+
+func aRecord(f *Facts) bool {
+	storeAnswers := f.Arbiter.ProbeErr == nil || f.Arbiter.ReadErr == nil
+	return storeAnswers && (anAnswer(f) || f.Arbiter.Status != failover.Absent)
+}
+
+// aReason is one that no other check reports.
+func aReason(f *Facts) bool {
+	switch f.Arbiter.Reason {
+	case failover.StoreNotTried, failover.StoreUntrusted, failover.EtcdUnsafe, failover.EtcdAlarm:
+		return false
+	case failover.None:
+		return f.Arbiter.Alone
 	}
-	if f.DiskFailure() != nil && slices.Contains(readDataDir, name) {
-		return "data-dir"
-	}
-	if f.lacksAccess() && (slices.Contains(readDataDir, name) || slices.Contains(needProcess, name)) {
-		return "data-dir"
-	}
-	if !missing && !(f.Process.K3s && (name == "etcd-version" || name == "etcd-flags")) {
-		return ""
-	}
-	for _, first := range []string{"data-dir", "etcd-process", "settings", "etcd-answers",
-		"etcd-flags", "voters", "arbiter-probe", "arbiter-circular"} {
-		switch {
-		case first == name:
-			return ""
-		case refused(first):
-			return first
-		}
-	}
-	return ""
+	return f.Arbiter.Evaluated && f.Etcd.Dir == ""
 }

@@ -17,9 +17,9 @@
 //     result with ok, warn, refuse, refuseWithoutBarring or unchecked.
 //  3. If it needs a new fact, add a field to [Facts] in facts.go. Fill it in inspect*.go, or in the
 //     agent's inspect.go if that takes a call to etcd or to the arbiter.
-//  4. If it sees nothing while an earlier check refuses, add it to the switch of blockedBy in
-//     blocked.go. If its own refusal blinds later checks, add it to the list at the end of that
-//     function.
+//  4. Fill in the row's other columns: what it needs to see anything (blocked.go), whether its
+//     refusal is the cause of others, and each [Trait] that applies. Nothing else in twok knows a
+//     check by its name (testing/repo/layout).
 //  5. Add its cases to checks_test.go. Run `go test ./internal/pair/preflight -update`, which
 //     rewrites testdata/shown.golden, and `make docs`.
 //

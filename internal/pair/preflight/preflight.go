@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"twok/internal/daemon/check"
+	"twok/internal/pair/failover"
 	"twok/internal/redact"
 )
 
@@ -16,7 +17,16 @@ type Check struct {
 	Remedy  string // what to do in general; a result's own is about what was seen
 	// Bars says that a refusal can bar the member, for a cause that the core does not see.
 	Bars bool
+	Is   Trait
+	// HoldsUp are the reasons that do not end by waiting while this check refuses.
+	HoldsUp []failover.Reason
 
+	// needs says whether what the check evaluates is there. Without it, the refused check with the
+	// lowest cause is reported in this one's place. A cause of zero explains no other check.
+	needs func(*Facts) bool
+	cause int
+	// heading is set if people need the result also when it is fine.
+	heading string
 	// evaluate is a pure function. It makes its result with ok, warn, refuse, refuseWithoutBarring or
 	// unchecked.
 	evaluate func(*Facts) check.Result
@@ -39,12 +49,8 @@ func Run(f *Facts) []check.Result {
 		}
 		rs[i] = r
 	}
-	refused := func(name string) bool { return slices.Contains(check.Names(rs, check.Refused), name) }
-	for i, r := range rs {
-		if r.State == check.OK {
-			continue
-		}
-		if first := blockedBy(f, r.Name, refused); first != "" {
+	for i, c := range checks {
+		if first := c.blockedBy(f, rs); first != "" && rs[i].State != check.OK {
 			rs[i].State = check.NotChecked
 			rs[i].After = first
 			rs[i].Bars = false
@@ -65,7 +71,7 @@ func Barring(rs, before []check.Result, rejoining bool) []check.Result {
 		switch {
 		case r.Bars:
 			out = append(out, r)
-		case r.State == check.NotChecked && last >= 0 && (!rejoining || r.Name == "wal-dir"):
+		case r.State == check.NotChecked && last >= 0 && (!rejoining || Is(r.Name, outlastsRejoin)):
 			out = append(out, before[last])
 		}
 	}
@@ -75,8 +81,8 @@ func Barring(rs, before []check.Result, rejoining bool) []check.Result {
 // PreventsArming says whether a check bars the member, or the core would not arm it.
 func PreventsArming(rs []check.Result) bool {
 	return slices.ContainsFunc(rs, func(r check.Result) bool {
-		return r.Bars || r.Name == "token" && r.State != check.OK ||
-			r.Name == "voters" && r.State == check.Refused
+		return r.Bars || Is(r.Name, OfArming) && r.State != check.OK ||
+			Is(r.Name, unarms) && r.State == check.Refused
 	})
 }
 

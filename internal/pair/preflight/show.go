@@ -49,12 +49,8 @@ func Show(w io.Writer, rs []check.Result) error {
 		b.WriteByte('\n')
 	}
 	for _, r := range rs {
-		switch {
-		case r.State != check.OK:
-		case r.Name == "takeover":
-			wrap(&b, "Takeover: ", r.Detail)
-		case r.Name == "timing":
-			wrap(&b, "Timing: ", r.Detail)
+		if heading := Lookup(r.Name).heading; heading != "" && r.State == check.OK {
+			wrap(&b, heading+": ", r.Detail)
 		}
 	}
 	fmt.Fprintf(&b, "%d of %d checks are fine; --json shows what each of them saw.\n",

@@ -17,4 +17,5 @@
 //     leadership or changes the data directory is reached only by carrying out an action of the core.
 //  9. internal/pair/observe names no type and no function that can change etcd, its files or the
 //     record, and widens no read-only interface by a type assertion.
+//  10. No condition or list names a preflight check. Its row has a trait instead.
 package layout
