@@ -111,8 +111,8 @@ func (a *Agent) awaitStop(ctx, lifetime context.Context) {
 	}
 }
 
-// mayHandOver collects what maintain.CouldRejoin evaluates. It inspects the programs now, because
-// an upgrade replaces them just before the restart.
+// mayHandOver collects what maintain.CouldRejoin evaluates. It repeats the checks now, because
+// an upgrade replaces programs and settings just before the restart.
 func (a *Agent) mayHandOver(ctx context.Context) error {
 	if !a.cfg().Etcd.Process().Running {
 		return maintain.ErrNoProcess
@@ -131,11 +131,16 @@ func (a *Agent) mayHandOver(ctx context.Context) error {
 	ownData := st.facts.byRehearsal && st.Why() == st.facts.why
 	claimOnly := a.cfg().Mode == daemon.Enforce && (ownData || st.Why() == failover.VoteUnsure)
 	m := maintain.Leaver{Armed: st.Armed || st.Whole && claimOnly, Reason: st.Reason}
+	calls := make(chan error, 1)
 	if m.Armed {
-		calls := make(chan error, 1)
 		go func() { calls <- a.tryRejoinCalls(ctx) }()
-		p := preflight.InspectProcess(ctx, a.cfg().Etcd)
-		m.NextEtcd = etcdapi.Minor(cmp.Or(p.Next.Version, p.Version))
+	}
+	if m.Armed || st.Why() == failover.Barred { // the check then has the remedy
+		facts := a.inspector.InspectAgain(ctx)
+		m.Checks = preflight.RejoinObstacle(preflight.Run(facts))
+		m.NextEtcd = etcdapi.Minor(cmp.Or(facts.Process.Next.Version, facts.Process.Version))
+	}
+	if m.Armed {
 		m.NextAgent = nextAgentError(ctx)
 		m.OtherEtcd = a.poller.Observation().PeerVersion
 		m.Calls = <-calls

@@ -6,6 +6,8 @@ import "fmt"
 type Leaver struct {
 	Armed  bool
 	Reason string // why it is not armed
+	// Checks is the result of a check, made just now, that would keep its next etcd from rejoining.
+	Checks error
 	// NextEtcd is the minor version that its next start runs, and OtherEtcd that of the other member,
 	// as etcdapi.Minor gives them. Zero: not known.
 	NextEtcd, OtherEtcd uint32
@@ -21,6 +23,8 @@ type Leaver struct {
 // Errors: ErrRefused.
 func (m Leaver) CouldRejoin() error {
 	switch {
+	case m.Checks != nil:
+		return fmt.Errorf("%w: this member could not rejoin: %w", ErrRefused, m.Checks)
 	case !m.Armed:
 		return fmt.Errorf("%w: this member is not armed: %s", ErrRefused, m.Reason)
 	case m.NextEtcd != 0 && m.NextEtcd < m.OtherEtcd:

@@ -53,6 +53,9 @@ type Checks struct {
 	// the first pass.
 	snapshot atomic.Pointer[Results]
 
+	// facts are those of the last pass, or nil. They are never changed once they are stored.
+	facts atomic.Pointer[preflight.Facts]
+
 	// complete says that a pass with all checks has ended, and not only that of checkFiles.
 	complete atomic.Bool
 	// nextStartUnsafe says that etcd's next start would have a flag that breaks the rules.
@@ -185,6 +188,7 @@ func (ins *Inspector) runChecks(ctx context.Context) {
 	for {
 		sections := ins.Checks.criticalSections.Load()
 		began := ins.standing()
+		wasBarred := ins.coreIsBarred()
 		if ins.outsideCriticalSection() || ins.fencedAndBarred() {
 			certs := [2][]byte{
 				presentedCertificate(ins.cfg().Dialer.ClientTLS),
@@ -206,6 +210,7 @@ func (ins *Inspector) runChecks(ctx context.Context) {
 				continue
 			}
 			ins.agent.OnFacts(&f)
+			ins.Checks.facts.Store(new(f))
 			ins.Checks.nextStartUnsafe.Store(f.Process.Next.Unsafe)
 			rs := preflight.Run(&f)
 			madeIn := began
@@ -225,7 +230,7 @@ func (ins *Inspector) runChecks(ctx context.Context) {
 			}
 		}
 		unchanged := func() bool {
-			return ins.standing() == began &&
+			return ins.standing() == began && ins.coreIsBarred() == wasBarred &&
 				bytes.Equal(ownCerts[0], presentedCertificate(ins.cfg().Dialer.ClientTLS)) &&
 				bytes.Equal(ownCerts[1], presentedCertificate(ins.cfg().Dialer.PeerTLS))
 		}
@@ -280,6 +285,10 @@ func (ins *Inspector) awaitsRejoin() bool {
 	phase := ins.agent.View().Phase
 	return phase == failover.Lost || phase == failover.Fenced
 }
+
+// coreIsBarred can become true between two passes, because the poller reads etcd's version too.
+// Only a pass has the remedy.
+func (ins *Inspector) coreIsBarred() bool { return ins.agent.View().Record.Why == failover.Barred }
 
 func (c *Checks) bars() bool {
 	s := c.snapshot.Load()

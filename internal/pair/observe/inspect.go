@@ -51,6 +51,17 @@ func (ins *Inspector) inspectLocal(ctx context.Context, f *preflight.Facts, deep
 	f.Peer.Unverified = cfg.Dialer.PeerTLS != nil && cfg.Dialer.PeerTLS.InsecureSkipVerify
 }
 
+// InspectAgain returns the facts of the last pass, with the data directory and etcd's program as
+// they are now. It asks no etcd, so it is quick enough to delay a stop.
+func (ins *Inspector) InspectAgain(ctx context.Context) *preflight.Facts {
+	f := preflight.Facts{Running: true, Etcd: preflight.Etcd{Err: errNotAsked}}
+	if last := ins.Checks.facts.Load(); last != nil {
+		f = *last
+	}
+	ins.inspectLocal(ctx, &f, false)
+	return &f
+}
+
 // Inspect collects the facts that a running agent and `twok agent --check` have in common.
 // Without deep it reuses the expensive ones.
 func (ins *Inspector) Inspect(ctx context.Context, f *preflight.Facts, deep bool) {
@@ -123,6 +134,7 @@ func (ins *Inspector) inspectProcess(ctx context.Context, f *preflight.Facts) {
 	defer ins.recallEtcdFiles()
 	for range 15 {
 		f.Process = preflight.InspectProcess(ctx, ins.cfg().Etcd)
+		f.Process.LastLine = ins.stateFile.Site().Version
 		f.Locks.WALHeld, f.Locks.WAL = walsurgery.Locked(ins.cfg().walDir())
 		if f.Locks.WAL != nil || f.Etcd.Err == errNotAsked || f.Process.Err != nil || f.Process.Waiting ||
 			f.Process.Running == f.Locks.WALHeld || !daemon.Sleep(ctx, 200*time.Millisecond) {

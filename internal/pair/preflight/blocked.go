@@ -48,7 +48,6 @@ func aSize(f *Facts) bool        { return aDatabase(f) || checkFreeSpace(f).Bars
 func aProcess(f *Facts) bool     { return f.Process.Running || f.Process.Err != nil }
 func aProgram(f *Facts) bool     { return aProcess(f) || f.Process.Command != nil }
 func aVersion(f *Facts) bool     { return aProgram(f) || f.Process.VersionErr == nil }
-func etcdsVersion(f *Facts) bool { return aVersion(f) && !f.Process.K3s }
 func someFlags(f *Facts) bool    { return aProgram(f) || f.Process.FlagsErr == nil }
 func etcdsFlags(f *Facts) bool   { return someFlags(f) && !f.Process.K3s }
 func anAnswer(f *Facts) bool     { return f.Etcd.Err == nil }
@@ -58,6 +57,10 @@ func anotherVoter(f *Facts) bool { return len(f.Other) > 0 }
 func bothMembers(f *Facts) bool  { return anotherVoter(f) && theDataDir(f) }
 func bothStores(f *Facts) bool   { return anAnswer(f) || f.Arbiter.IsCircular }
 func rejoinCalls(f *Facts) bool  { return f.Rejoin.Tried && checkEtcdAnswers(f).State == check.OK }
+
+func etcdsVersion(f *Facts) bool {
+	return (aVersion(f) || f.Process.ranLaterLine()) && !f.Process.K3s
+}
 
 func theArbitersChain(f *Facts) bool {
 	unseen := func(c Certificate) bool { return c.Err != nil }

@@ -146,12 +146,17 @@ func minor(v string) string {
 
 func checkMixedVersions(f *Facts) check.Result {
 	for _, o := range f.Other {
+		newer := max(etcdapi.Minor(o.Version), etcdapi.Minor(f.Process.Version))
+		remedy := ""
+		if isLaterLine(newer) {
+			remedy = upgradeTwok(newer) + ", and only then the older etcd"
+		}
 		switch {
 		case f.Process.VersionErr != nil || o.Version == "":
 			return unchecked("make sure that both members respond",
 				"not compared: at least one version is not known")
 		case minor(o.Version) != minor(f.Process.Version):
-			return warn("", "etcd %s here, %s at %s", f.Process.Version, o.Version, o.Name)
+			return warn(remedy, "etcd %s here, %s at %s", f.Process.Version, o.Version, o.Name)
 		}
 	}
 	if len(f.Other) == 0 {

@@ -55,9 +55,16 @@ func checkSignal(f *Facts) check.Result {
 	return ok("the agent can send signals to process %d", p.PID)
 }
 
+// checkVersion evaluates the installed etcd too, because a takeover and a rejoin start that one.
 func checkVersion(f *Facts) check.Result {
 	p := f.Process
 	switch {
+	case p.installsUnsupported():
+		r := evaluateVersion(p.Next.Version)
+		r.Detail = "at the next start: " + r.Detail
+		return r
+	case p.ranLaterLine():
+		return evaluateVersion(lineName(p.LastLine))
 	case p.VersionErr != nil && !p.Running && p.Mode == etcdprocess.ModeSignal,
 		errors.Is(p.VersionErr, etcdprocess.ErrUntried),
 		errors.Is(p.VersionErr, etcdprocess.ErrNotRunning):
@@ -66,17 +73,36 @@ func checkVersion(f *Facts) check.Result {
 		return refuseWithoutBarring("", "version-unknown: %v", p.VersionErr)
 	case p.VersionErr != nil:
 		return refuse("", "version-unknown: %v", p.VersionErr)
-	case !SupportedLine(etcdapi.Minor(p.Version)):
-		return refuse("", "etcd %s", p.Version)
-	case losesPromotions(p.Version):
+	}
+	return evaluateVersion(p.Version)
+}
+
+// installsUnsupported says whether etcd's next start runs another version, which would bar the
+// member.
+func (p Process) installsUnsupported() bool {
+	return p.Next.Version != "" && p.Next.Version != p.Version && !Supported(p.Next.Version)
+}
+
+// ranLaterLine says whether an etcd that cannot be asked now was too new when it last ran.
+func (p Process) ranLaterLine() bool { return p.VersionErr != nil && isLaterLine(p.LastLine) }
+
+const useSupportedEtcd = "use a current patch release of etcd 3.5, 3.6 or 3.7"
+
+func evaluateVersion(version string) check.Result {
+	switch line := etcdapi.Minor(version); {
+	case isLaterLine(line):
+		return refuse(upgradeTwok(line), "etcd %s is newer than this twok supports", version)
+	case !SupportedLine(line):
+		return refuse(useSupportedEtcd, "etcd %s", version)
+	case losesPromotions(version):
 		return refuse("upgrade etcd to 3.5.20 or later, one member at a time",
 			"etcd %s does not record in its database that a learner was promoted: after a rejoin, or if a "+
-				"member joined as a learner, no member could take over", p.Version)
-	case StaleReads(p.Version):
+				"member joined as a learner, no member could take over", version)
+	case StaleReads(version):
 		return warn("upgrade to 3.5.28, 3.6.9 or later",
-			"etcd %s can serve stale reads when a paused leader resumes (etcd issue 20418)", p.Version)
+			"etcd %s can serve stale reads when a paused leader resumes (etcd issue 20418)", version)
 	}
-	return ok("etcd %s", p.Version)
+	return ok("etcd %s", version)
 }
 
 // checkFlags bars a member whose running etcd has flags that cannot be read. The core itself sees

@@ -142,6 +142,10 @@ func checkNextStart(f *Facts) check.Result {
 	case n.Unsafe && len(n.Changed) > 0:
 		return warn("do not restart etcd before the etcd-flags check passes",
 			"changed since etcd started: %s", strings.Join(n.Changed, "; "))
+	case len(n.Changed) > 0 && n.Version != "" && !Supported(n.Version):
+		return warn("do not restart etcd before the etcd-version check passes: "+
+			evaluateVersion(n.Version).Remedy,
+			"changed since etcd started: %s", strings.Join(n.Changed, "; "))
 	case len(n.Changed) > 0:
 		return warn("restart etcd now, while both members are up: otherwise the change is first tried "+
 			"during a failover",

@@ -80,15 +80,16 @@ var checks = []Check{
 		Remedy: "fix etcd's flags where they are set, for example in its unit, or install a version of " +
 			"etcd that accepts them"},
 	{Name: "etcd-version", Bars: true, evaluate: checkVersion, Is: ofProcess, needs: etcdsVersion,
-		Meaning: "etcd is 3.5.20 or later, 3.6 or 3.7; in supervise mode, this applies to the " +
-			"command after `--`",
-		Remedy: "use a current patch release of etcd 3.5, 3.6 or 3.7"},
+		Meaning: "etcd is 3.5.20 or later, 3.6 or 3.7, and so is the binary that its next start " +
+			"runs; in supervise mode, that is the command after `--`",
+		Remedy: useSupportedEtcd + "; for a later etcd, upgrade twok"},
 	{Name: "etcd-upgrade", Bars: true, evaluate: checkUpgrade, Is: ofFiles, needs: aVersion,
 		Meaning: "etcd 3.7 could start on this log. It panics on internal requests written by 3.5, " +
 			"until 3.6 has taken a snapshot after them",
 		Remedy: "keep etcd 3.6 on both members until it has taken a snapshot, which it does after " +
 			"10,000 writes (--snapshot-count)"},
-	{Name: "etcd-flags", Bars: true, evaluate: checkFlags, Is: ofProcess, needs: etcdsFlags, cause: 5,
+	{Name: "etcd-flags", Bars: true, evaluate: checkFlags, needs: etcdsFlags, cause: 5,
+		Is: ofProcess | stopsRejoin,
 		Meaning: "etcd's flags can be read, and it runs without `--force-new-cluster`, " +
 			"`--unsafe-no-fsync` and `--pre-vote=false` (`etcd-unsafe`), on the agent's data directory; " +
 			"in supervise mode the command after `--` can be started, and meets the same conditions",

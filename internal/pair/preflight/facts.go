@@ -128,6 +128,7 @@ type Process struct {
 	FlagsErr   error
 	Version    string
 	VersionErr error
+	LastLine   uint32    // the release line that the agent saw last, as etcdapi.Minor; or zero
 	K3s        bool      // the process is k3s, with etcd inside
 	Restarter  Restarter // of a running etcd in signal mode
 	Next       etcdprocess.Next

@@ -78,6 +78,16 @@ func Barring(rs, before []check.Result, rejoining bool) []check.Result {
 	return out
 }
 
+// RejoinObstacle returns the first result that would keep a removed member from rejoining, or nil.
+func RejoinObstacle(rs []check.Result) error {
+	for _, r := range rs {
+		if r.Bars || r.State == check.Refused && Is(r.Name, stopsRejoin) {
+			return fmt.Errorf("%s: %s: %s", r.Name, r.Detail, r.Remedy)
+		}
+	}
+	return nil
+}
+
 // PreventsArming says whether a check bars the member, or the core would not arm it.
 func PreventsArming(rs []check.Result) bool {
 	return slices.ContainsFunc(rs, func(r check.Result) bool {

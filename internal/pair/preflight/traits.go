@@ -26,6 +26,7 @@ const (
 	ofFiles        // sees nothing on a disk that has failed, or in a closed data directory
 	ofProcess      // needs etcd's process, which is found by its database
 	outlastsRejoin // a rejoin does not remove the cause of its refusal
+	stopsRejoin    // its refusal prevents a rejoin also where it does not bar
 	unarms         // the core does not arm a member that it refuses
 )
 

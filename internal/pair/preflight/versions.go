@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -8,10 +9,23 @@ import (
 	etcdapi "twok/internal/etcd/api"
 )
 
+// newestLine is the last release line of etcd whose files twok knows.
+const newestLine = "3.7"
+
 // SupportedLine says whether twok knows the files of an etcd release line (see etcdapi.Minor).
 func SupportedLine(minor uint32) bool {
-	return minor >= etcdapi.Minor("3.5") && minor <= etcdapi.Minor("3.7")
+	return minor >= etcdapi.Minor("3.5") && !isLaterLine(minor)
 }
+
+// isLaterLine says whether an etcd release line is newer than all that twok knows.
+func isLaterLine(minor uint32) bool { return minor > etcdapi.Minor(newestLine) }
+
+// upgradeTwok is the remedy for such a line.
+func upgradeTwok(minor uint32) string {
+	return "upgrade twok on both members to a release that supports etcd " + lineName(minor)
+}
+
+func lineName(minor uint32) string { return fmt.Sprintf("%d.%d", minor>>16, minor&0xffff) }
 
 // Supported says whether twok may change the files of this etcd version.
 func Supported(version string) bool {
