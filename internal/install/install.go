@@ -130,6 +130,7 @@ func (p *Prepared) Check(ctx context.Context) error {
 		}
 		in.User = created
 	}
+	in.warnOfTamperablePrograms()
 	if !in.options.SkipCheck {
 		if err := in.check(ctx); err != nil {
 			return err

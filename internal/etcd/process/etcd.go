@@ -70,7 +70,8 @@ type Reader interface {
 	// Version is the version of the etcd binary, such as "3.6.16". Supervise: of argv[0], which the
 	// next start will run; for a wrapper, of the etcd that it started last. Signal: of the running
 	// process's executable, else the last version seen, else ErrNotRunning. Each binary is run once
-	// with --version. A script is never run, because it may start etcd whatever its arguments are.
+	// with --version, without privileges. A script is never run, because it may start etcd whatever
+	// its arguments are.
 	Version(ctx context.Context) (string, error)
 
 	// Flags are those of the process that has the data open, which a wrapper may have started. Without

@@ -21,6 +21,9 @@ import (
 
 // TestMain lets the test binary be another process of our own executable.
 func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && os.Args[1] == "--version" {
+		actAsEtcd()
+	}
 	if os.Getenv("TWOK_TEST_SLEEP") != "" {
 		time.Sleep(time.Minute)
 		os.Exit(1)

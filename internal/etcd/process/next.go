@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"twok/internal/systemdtext"
+	"twok/internal/unprivileged"
 )
 
 // Next is what the next start of etcd will run, compared with the etcd that runs now.
@@ -25,6 +26,8 @@ type Next struct {
 	Version string
 	// Err: the program cannot be run, or does not take its flags.
 	Err error
+	// NotRun says why the program's flags cannot be tried here, although its version is known.
+	NotRun error
 	// Changed lists what was replaced or modified since the running etcd was started.
 	Changed []string
 	// Unsafe is Flags.Unsafe of the next start, as far as its flags can be read.
@@ -192,8 +195,11 @@ func (t *tracker) try(ctx context.Context, id StartID, c command, files []string
 		}
 		return n // else a wrapper
 	}
-	n.Err = t.versions.acceptsArgs(ctx, path, c.args)
-	if n.Err != nil {
+	err = t.versions.acceptsArgs(ctx, path, c.args)
+	if errors.Is(err, unprivileged.ErrOnlyAsRoot) {
+		n.NotRun = unprivileged.ErrOnlyAsRoot
+	} else if err != nil {
+		n.Err = err
 		return n
 	}
 	n.Version = v
@@ -233,17 +239,14 @@ func (v *versions) acceptsArgs(ctx context.Context, exe string, args []string) e
 	if v.accepted == key {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, exe, append([]string{"--version"}, args...)...)
-	cmd.Env = []string{}
-	cmd.WaitDelay = time.Second
-	out, err := cmd.Output()
+	out, err := unprivileged.Output(ctx, exe, append([]string{"--version"}, args...)...)
 	if err == nil {
 		v.accepted = key
 		return nil
 	}
-	if err := untried(ctx, err); err != nil {
+	if err := cmp.Or(untried(ctx, err), ofExitedProcess(exe, err)); err != nil {
 		return err
 	}
 	var exit *exec.ExitError

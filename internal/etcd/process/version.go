@@ -1,19 +1,25 @@
 package process
 
 import (
+	"cmp"
 	"context"
+	"debug/buildinfo"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"regexp"
+	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"twok/internal/unprivileged"
 )
 
 // exeOf names the executable of a process. It can be run across mount namespaces and
@@ -25,6 +31,7 @@ type versions struct {
 	mu       sync.Mutex
 	known    map[exeKey]string
 	latest   string          // the last answer
+	failed   failedProgram   // the last file that gave no version
 	accepted acceptedCommand // the last command line that an etcd accepted
 }
 
@@ -33,6 +40,16 @@ type exeKey struct {
 	mtime unix.Timespec
 	size  int64
 }
+
+// failedProgram keeps a wrapper from being run at each poll. Its error is valid only for
+// askAgainAfter, because a mode or a library can change while the file does not.
+type failedProgram struct {
+	exeKey
+	err error
+	at  time.Time
+}
+
+const askAgainAfter = 5 * time.Second
 
 // acceptedCommand is a command line with the executable that accepted it.
 type acceptedCommand struct {
@@ -72,16 +89,11 @@ func checkBinary(exe string) error {
 	return fmt.Errorf("%s: %w", exe, errors.Join(errScript, err))
 }
 
-var versionLine = regexp.MustCompile(`(?m)^etcd Version: (\S+)\s*$`)
-
-// of runs exe --version, unless this very file was asked before.
+// of returns the version of exe, which is asked only once.
 func (v *versions) of(ctx context.Context, exe string) (string, error) {
 	key, err := keyOf(exe)
 	if err != nil {
-		if strings.HasPrefix(exe, "/proc/") && errors.Is(err, os.ErrNotExist) {
-			err = fmt.Errorf("%w: the process has exited: %w", ErrUntried, err)
-		}
-		return "", fmt.Errorf("version of etcd: %w", err)
+		return "", fmt.Errorf("version of etcd: %w", cmp.Or(ofExitedProcess(exe, err), err))
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -89,36 +101,87 @@ func (v *versions) of(ctx context.Context, exe string) (string, error) {
 		v.latest = s
 		return s, nil
 	}
-	if err := checkBinary(exe); err != nil {
-		return "", fmt.Errorf("version of etcd: %w", err)
+	if v.failed.exeKey == key && time.Since(v.failed.at) < askAgainAfter {
+		return "", v.failed.err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	version, err := askVersion(ctx, exe)
+	if err != nil {
+		err = fmt.Errorf("version of etcd: %w", cmp.Or(ofExitedProcess(exe, err), err))
+		if !errors.Is(err, ErrUntried) {
+			v.failed = failedProgram{key, err, time.Now()}
+		}
+		return "", err
+	}
+	if v.known == nil {
+		v.known = make(map[exeKey]string)
+	}
+	v.known[key] = version
+	v.latest = version
+	return version, nil
+}
+
+// ofExitedProcess returns an ErrUntried if a file below /proc has gone with its process, or nil.
+func ofExitedProcess(exe string, err error) error {
+	if !strings.HasPrefix(exe, "/proc/") || !errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if _, err := os.Stat(exe); err == nil { // the file that is missing is its dynamic loader
+		return nil
+	}
+	return fmt.Errorf("%w: the process has exited: %w", ErrUntried, err)
+}
+
+// askTimeout is how long etcd's program may take to print its version.
+const askTimeout = 5 * time.Second
+
+var versionLine = regexp.MustCompile(`(?m)^etcd Version: (\S+)\s*$`)
+
+// askVersion runs exe --version. The file's build information is only the second choice, because
+// the builds of distributions have no version in it.
+func askVersion(ctx context.Context, exe string) (string, error) {
+	if err := checkBinary(exe); err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, exe, "--version")
-	cmd.Env = []string{} // no ETCD_… of ours
-	cmd.WaitDelay = time.Second
-	out, err := cmd.Output()
+	out, err := unprivileged.Output(ctx, exe, "--version")
+	if errors.Is(err, unprivileged.ErrOnlyAsRoot) {
+		version, buildErr := builtVersion(exe)
+		if buildErr == nil {
+			return version, nil
+		}
+		err = fmt.Errorf("%w; %w", err, buildErr)
+	}
 	if err != nil {
 		if err := untried(ctx, err); err != nil {
-			return "", fmt.Errorf("version of etcd: %w", err)
+			return "", err
 		}
 		var exit *exec.ExitError
 		if errors.As(err, &exit) && len(exit.Stderr) > 0 {
 			err = fmt.Errorf("%w: %s", err, strings.TrimSpace(string(exit.Stderr)))
 		}
-		return "", fmt.Errorf("version of etcd: run %s --version: %w", exe, err)
+		return "", fmt.Errorf("run %s --version: %w", exe, err)
 	}
 	m := versionLine.FindSubmatch(out)
 	if m == nil {
-		return "", fmt.Errorf("version of etcd: %s --version does not print \"etcd Version: …\": "+
-			"is it etcd?", exe)
+		return "", fmt.Errorf("%s --version does not print \"etcd Version: …\": is it etcd?", exe)
 	}
-	if v.known == nil {
-		v.known = make(map[exeKey]string)
+	return string(m[1]), nil
+}
+
+// builtVersion reads the version of the module that holds etcd's version number. That of the main
+// module is "(devel)" in a build from etcd's source tree.
+func builtVersion(exe string) (string, error) {
+	info, err := buildinfo.ReadFile(exe)
+	if err != nil {
+		return "", err
 	}
-	v.known[key] = string(m[1])
-	v.latest = string(m[1])
-	return v.latest, nil
+	isAPI := func(m *debug.Module) bool { return m.Path == "go.etcd.io/etcd/api/v3" }
+	i := slices.IndexFunc(info.Deps, isAPI)
+	if i < 0 || info.Path != "go.etcd.io/etcd/server/v3" {
+		return "", errors.New("its build information names no version of etcd")
+	}
+	return strings.TrimPrefix(info.Deps[i].Version, "v"), nil
 }
 
 // untried returns an ErrUntried if a run of etcd's program failed for a cause outside the program:

@@ -14,6 +14,7 @@ import (
 	"twok/internal/pair/agent"
 	"twok/internal/proxy"
 	"twok/internal/ui"
+	"twok/internal/unprivileged"
 )
 
 // InstallCommand mends whatever kubeadm or a person has undone.
@@ -153,7 +154,7 @@ func Gather(ctx context.Context) (f *Facts, a API, err error) {
 	f.readServices(ctx)
 	f.Loss, f.PreferPods, f.LossErr = readWatcherSettings()
 	if f.LossErr == nil {
-		f.Tamperable, f.LossErr = tamperable(f.Loss.FenceCommand, f.Loss.PowerOnCommand)
+		f.Tamperable, f.LossErr = unprivileged.Tamperable(f.Loss.FenceCommand, f.Loss.PowerOnCommand)
 	}
 	if f.Node.IsControlPlane() {
 		f.APIServerErr = OwnAPIServer(f.Node).Ready(ctx)

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"sync/atomic"
 	"time"
 
@@ -19,6 +18,7 @@ import (
 	"twok/internal/pair/maintain"
 	"twok/internal/pair/observe"
 	"twok/internal/pair/preflight"
+	"twok/internal/unprivileged"
 )
 
 // handOverState is what an agent knows about its member's planned stop (P24).
@@ -156,7 +156,7 @@ func nextAgentError(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, maintain.HandOverCallTimeout)
 	defer cancel()
-	help, err := exec.CommandContext(ctx, path, "--help").Output()
+	help, err := unprivileged.Output(ctx, path, "--help")
 	if err == nil && !bytes.Contains(help, []byte("hand-over")) {
 		err = fmt.Errorf("%s is an earlier release", path)
 	}

@@ -150,6 +150,8 @@ func checkNextStart(f *Facts) check.Result {
 		return warn("restart etcd now, while both members are up: otherwise the change is first tried "+
 			"during a failover",
 			"changed since etcd started: %s", strings.Join(n.Changed, "; "))
+	case n.NotRun != nil:
+		return ok("etcd %s, whose flags are not tested: %v", n.Version, n.NotRun)
 	case n.Version == "":
 		return ok("a wrapper, which is not tested")
 	}

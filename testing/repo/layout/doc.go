@@ -18,4 +18,6 @@
 //  9. internal/pair/observe names no type and no function that can change etcd, its files or the
 //     record, and widens no read-only interface by a type assertion.
 //  10. No condition or list names a preflight check. Its row has a trait instead.
+//  11. The program starts a file only by unprivileged.Output, unless it is a program of the system,
+//     twok itself, or a command that the administrator has chosen.
 package layout

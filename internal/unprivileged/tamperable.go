@@ -1,4 +1,4 @@
-package facts
+package unprivileged
 
 import (
 	"io/fs"
@@ -8,9 +8,9 @@ import (
 	"syscall"
 )
 
-// tamperable returns the files and directories through which a user other than root can change one
+// Tamperable returns the files and directories through which a user other than root can change one
 // of these commands. It follows every symbolic link on the way to them.
-func tamperable(commands ...string) (paths []string, err error) {
+func Tamperable(commands ...string) (paths []string, err error) {
 	seen := map[string]bool{}
 	queue := slices.DeleteFunc(slices.Clone(commands), func(c string) bool { return c == "" })
 	for ; len(queue) > 0; queue = queue[1:] {

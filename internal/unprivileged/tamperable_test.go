@@ -1,4 +1,4 @@
-package facts
+package unprivileged
 
 import (
 	"errors"
@@ -43,10 +43,10 @@ func TestTamperableFollowsLinks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := tamperable("", link); err != nil || !slices.Contains(got, open) {
+	if got, err := Tamperable("", link); err != nil || !slices.Contains(got, open) {
 		t.Errorf("want %s, got %v, %v", open, got, err)
 	}
-	if got, err := tamperable("/bin/sh"); err != nil || len(got) > 0 {
+	if got, err := Tamperable("/bin/sh"); err != nil || len(got) > 0 {
 		t.Errorf("/bin/sh: got %v, %v", got, err)
 	}
 }
