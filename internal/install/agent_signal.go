@@ -31,10 +31,7 @@ func planSignal(ctx context.Context, in *installation) (string, error) {
 	if err != nil {
 		return "", etcdsettings.Explain(err)
 	}
-	in.User, err = systemd.AccountOf(etcd.PID)
-	if err != nil {
-		return "", fmt.Errorf("etcd's user: %w", err)
-	}
+	in.User = accountOf(etcd)
 	if err := in.keepRoot(); err != nil {
 		return "", err
 	}
@@ -56,21 +53,39 @@ func planSignal(ctx context.Context, in *installation) (string, error) {
 	return etcd.DataDir, in.addDropIn(ctx, etcd.Unit, etcd.DataDir)
 }
 
+func accountOf(etcd etcdprocess.Local) systemd.Account {
+	return systemd.AccountOf(etcd.UID, etcd.GID, etcd.Groups...)
+}
+
 // findEtcd finds the etcd that runs here. Its Unit is empty unless that unit has started it.
 func (in *installation) findEtcd(ctx context.Context) (etcdprocess.Local, error) {
-	etcd, err := etcdprocess.FindLocal(ctx, in.get("data-dir"))
-	if err != nil || etcd.Unit == "" || etcd.Unit == superviseUnit {
-		return etcd, err
+	return findWithUnit(ctx, func() (etcdprocess.Local, error) {
+		return etcdprocess.FindLocal(ctx, in.get("data-dir"))
+	})
+}
+
+// searchesForEtcd ends the search for an etcd that keeps exiting.
+const searchesForEtcd = 3
+
+// findWithUnit searches again if etcd has exited before systemd answered. That answer is about the
+// next process, so this one would seem to have no unit, and the unit would get no hooks.
+func findWithUnit(ctx context.Context, find func() (etcdprocess.Local, error),
+) (etcdprocess.Local, error) {
+	for range searchesForEtcd {
+		etcd, err := find()
+		if err != nil || etcd.Unit == "" || etcd.Unit == superviseUnit {
+			return etcd, err
+		}
+		s, err := systemd.Show(ctx, etcd.Unit)
+		if err != nil || s.Runs(etcd.PID, etcd.Parent) {
+			return etcd, err
+		}
+		if etcd.StillRuns() {
+			etcd.Unit = ""
+			return etcd, nil
+		}
 	}
-	s, err := systemd.Show(ctx, etcd.Unit)
-	if err != nil {
-		return etcd, err
-	}
-	runs, err := s.Runs(etcd.PID)
-	if !runs {
-		etcd.Unit = ""
-	}
-	return etcd, err
+	return etcdprocess.Local{}, fmt.Errorf("etcd keeps exiting: %w", etcdprocess.ErrNotRunning)
 }
 
 // planWithoutEtcd plans for a member whose etcd is down, as is one that has to rejoin.

@@ -198,7 +198,7 @@ func (in *installation) commandDataDir() (string, error) {
 // etcdAccount is the user of the etcd that runs, or the owner of its data, or etcd, or root.
 func etcdAccount(running etcdprocess.Local, dataDir string) (systemd.Account, error) {
 	if running.PID != 0 {
-		return systemd.AccountOf(running.PID)
+		return accountOf(running), nil
 	}
 	if owner, err := systemd.OwnerOf(dataDir); !errors.Is(err, os.ErrNotExist) {
 		return owner, err

@@ -82,18 +82,24 @@ func (in *installation) checkHealthPortIsFree(ctx context.Context) error {
 	if !inUse {
 		return ctx.Err()
 	}
-	own, err := in.mainPIDs(ctx)
-	if err != nil {
-		return err
-	}
 	sockets, err := listeningSockets(port)
 	if err != nil || len(sockets) == 0 {
+		return err
+	}
+	own, err := in.mainPIDs(ctx)
+	if err != nil {
 		return err
 	}
 	for _, pid := range own {
 		if hasDescriptor(pid, sockets) {
 			return nil
 		}
+	}
+	// A service that has exited meanwhile has no descriptors, and its sockets have gone too.
+	now, err := listeningSockets(port)
+	stillListens := func(socket string) bool { return slices.Contains(now, socket) }
+	if err != nil || !slices.ContainsFunc(sockets, stillListens) {
+		return err
 	}
 	return ui.Hint(fmt.Errorf("%w: %s is in use by a process that is not the service %s",
 		ErrOccupied, listen, in.Name), "`ss -ltnp` shows that process. If it is a twok "+

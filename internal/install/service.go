@@ -107,10 +107,7 @@ func planLeader(ctx context.Context, in *installation) error {
 	if installed, err := installedUnit(in.Name); installed != nil || err != nil {
 		return err // it keeps its user
 	}
-	in.User, err = systemd.AccountOf(etcd.PID)
-	if err != nil {
-		return fmt.Errorf("etcd's user: %w", err)
-	}
+	in.User = accountOf(etcd)
 	return nil
 }
 

@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"golang.org/x/sys/unix"
 )
 
 var (
@@ -23,11 +21,15 @@ var (
 		"and k3s moves the data of a removed member away")
 )
 
-// Local is an etcd of this machine.
+// Local is an etcd of this machine. It has all that a caller needs of the process, which may have
+// exited by the time that the caller would read /proc.
 type Local struct {
-	PID      int // zero: it does not run, and this is the command that will start it
-	UID, GID int // of the process
-	Manager      // its systemd unit, or that it is in a pod
+	PID      int    // zero: it does not run, and this is the command that will start it
+	Parent   int    // its parent's PID
+	started  uint64 // as StartID.Ticks
+	UID, GID int    // the effective ones of the process
+	Groups   []int  // its supplementary ones
+	Manager         // its systemd unit, or that it is in a pod
 	// DataDir is absolute, and a path of this process. It is empty if only a wrapper knows it.
 	DataDir string
 	WorkDir string // where the relative paths in Flags begin
@@ -36,6 +38,9 @@ type Local struct {
 	OtherNetwork bool // it has its own network namespace, so its addresses may mean nothing here
 	Wrapped      bool // Flags are those of a wrapper, which may give etcd others
 }
+
+// StillRuns says whether the process is there now, so that what was learned of it meanwhile holds.
+func (l Local) StillRuns() bool { return StartID{l.PID, l.started}.lives() }
 
 // FindLocal returns the running etcd of a data directory or, if dataDir is empty, the only etcd
 // that runs on this machine. It only reads /proc. Errors: ErrNotRunning, ErrSeveral, ErrNoAccess,
@@ -132,38 +137,67 @@ func (l Local) Path(path string) string {
 	return filepath.Join(l.WorkDir, path)
 }
 
+// describe returns ErrNotRunning for a process that exits meanwhile. Its files in /proc are then
+// missing, empty or forbidden, depending on the moment.
 func (t *tracker) describe(ctx context.Context, id StartID) (Local, error) {
+	l, err := t.readLocal(ctx, id)
+	if !id.lives() {
+		return Local{}, fmt.Errorf("process %d has just exited: %w", id.PID, ErrNotRunning)
+	}
+	return l, err
+}
+
+func (t *tracker) readLocal(ctx context.Context, id StartID) (Local, error) {
 	if IsK3s(id.PID) {
 		return Local{}, fmt.Errorf("process %d: %w", id.PID, ErrK3s)
 	}
+	flags, err := t.reads.read(ctx, id)
+	if err != nil {
+		return Local{}, err
+	}
 	proc := fmt.Sprintf("/proc/%d", id.PID)
-	l := Local{PID: id.PID}
-	var errs [5]error
+	l := Local{PID: id.PID, started: id.Ticks, Flags: flags}
+	var errs [4]error
 	l.DataDir, errs[0] = filepath.Abs(t.cfg.DataDir)
 	l.WorkDir, errs[1] = os.Readlink(proc + "/cwd")
 	l.Manager, errs[2] = ManagerOf(id.PID)
-	var st unix.Stat_t
-	errs[3] = unix.Stat(proc, &st)
-	l.UID = int(st.Uid)
-	l.GID = int(st.Gid)
-	theirs, err := os.Readlink(proc + "/ns/net")
-	ours, _ := os.Readlink("/proc/self/ns/net") // a kernel without namespaces has neither
-	l.OtherNetwork = err == nil && theirs != ours
-	// The flags come last, because their reader notices that the process has ended meanwhile.
-	l.Flags, errs[4] = t.reads.read(ctx, id)
-	if errs[4] != nil {
-		return Local{}, errs[4]
-	}
+	errs[3] = l.readStatus(proc + "/status")
 	if err := errors.Join(errs[:]...); err != nil {
 		return Local{}, fmt.Errorf("etcd, process %d: %w", id.PID, noAccess(err))
 	}
+	theirs, err := os.Readlink(proc + "/ns/net")
+	ours, _ := os.Readlink("/proc/self/ns/net") // a kernel without namespaces has neither
+	l.OtherNetwork = err == nil && theirs != ours
 	if l.Container != "" {
 		l.locateCertificates()
-		if !id.lives() {
-			return Local{}, ErrNotRunning
-		}
 	}
 	return l, nil
+}
+
+// readStatus takes the parent, the user and the groups from /proc/PID/status.
+func (l *Local) readStatus(path string) error {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	numbers := map[string][]int{}
+	for line := range strings.Lines(string(text)) {
+		name, values, _ := strings.Cut(line, ":")
+		for _, value := range strings.Fields(values) {
+			if n, err := strconv.Atoi(value); err == nil { // other lines hold words
+				numbers[name] = append(numbers[name], n)
+			}
+		}
+	}
+	const effective = 1
+	if len(numbers["PPid"]) == 0 || min(len(numbers["Uid"]), len(numbers["Gid"])) <= effective {
+		return fmt.Errorf("%s lacks PPid, Uid or Gid", path)
+	}
+	l.Parent = numbers["PPid"][0]
+	l.UID = numbers["Uid"][effective]
+	l.GID = numbers["Gid"][effective]
+	l.Groups = numbers["Groups"]
+	return nil
 }
 
 // locateCertificates gives those in a container's volumes the paths that they have here.
@@ -197,6 +231,7 @@ type holder struct {
 	pid int
 	dir string // as the process sees it; empty: not known
 	db  inode
+	id  StartID // zero if dir is not known
 }
 
 // onlyDataDir returns the data directory of the one etcd that runs here.
@@ -226,12 +261,14 @@ func onlyDataDir() (string, error) {
 	if !found {
 		dir = h.dir // the process may have just ended
 	}
-	if here, err := inodeAt(filepath.Join(dir, database)); err != nil || here != h.db {
-		return "", fmt.Errorf("%w: process %d has its data in %s, "+
-			"but that path is not the same directory here",
-			ErrElsewhere, h.pid, h.dir)
+	switch here, err := inodeAt(filepath.Join(dir, database)); {
+	case err == nil && here == h.db:
+		return dir, nil
+	case !h.id.lives(): // its mounts have gone with it
+		return "", fmt.Errorf("process %d has just exited: %w", h.pid, ErrNotRunning)
 	}
-	return dir, nil
+	return "", fmt.Errorf("%w: process %d has its data in %s, "+
+		"but that path is not the same directory here", ErrElsewhere, h.pid, h.dir)
 }
 
 const database = "/member/snap/db"
@@ -285,8 +322,8 @@ func (f *finder) holder(pid int) (holder, bool, error) {
 		if err != nil {
 			return holder{}, false, err
 		}
-		if _, writes, err := f.inspect(pid, map[inode]bool{db: true}); writes || err != nil {
-			return holder{pid, dir, db}, writes, err
+		if p, writes, err := f.inspect(pid, map[inode]bool{db: true}); writes || err != nil {
+			return holder{pid, dir, db, p.id}, writes, err
 		}
 	}
 	return holder{}, false, nil

@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/user"
 	"strconv"
-	"strings"
 	"syscall"
 )
 
@@ -38,25 +37,33 @@ func Lookup(name string) (Account, error) {
 	if err != nil {
 		return Account{}, fmt.Errorf("look up the groups of %s: %w", name, err)
 	}
-	return accountOf(append([]string{u.Uid, u.Gid}, groups...))
+	return parseAccount(append([]string{u.Uid, u.Gid}, groups...))
 }
 
-// AccountOf is the user and the groups that a process runs as.
-func AccountOf(pid int) (Account, error) {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		return Account{}, err
-	}
-	var ids []string
-	for line := range strings.Lines(string(text)) {
-		switch f := strings.Fields(line); {
-		case len(f) > 2 && (f[0] == "Uid:" || f[0] == "Gid:"):
-			ids = append(ids, f[2]) // the effective one
-		case len(f) > 1 && f[0] == "Groups:":
-			ids = append(ids, f[1:]...)
+// parseAccount takes the IDs of a user, of its group, and of further groups.
+func parseAccount(ids []string) (Account, error) {
+	var numbers []int
+	for _, id := range ids {
+		n, err := strconv.ParseUint(id, 10, 32)
+		if err != nil {
+			return Account{}, fmt.Errorf("the ID of a user or group: %w", err)
 		}
+		numbers = append(numbers, int(n))
 	}
-	return accountOf(ids)
+	return AccountOf(numbers[0], numbers[1], numbers[2:]...), nil
+}
+
+// AccountOf is the account with these IDs.
+func AccountOf(uid, gid int, groups ...int) Account {
+	a := Account{Name: strconv.Itoa(uid), Group: groupName(uint32(gid)),
+		UID: uint32(uid), GID: uint32(gid)}
+	for _, id := range groups {
+		a.Groups = append(a.Groups, uint32(id))
+	}
+	if u, err := user.LookupId(a.Name); err == nil {
+		a.Name = u.Username
+	}
+	return a
 }
 
 // OwnerOf is the owner of a file, with the groups that this user has.
@@ -68,30 +75,9 @@ func OwnerOf(path string) (Account, error) {
 	st := info.Sys().(*syscall.Stat_t)
 	a, err := Lookup(fmt.Sprint(st.Uid))
 	if errors.As(err, new(user.UnknownUserIdError)) {
-		return accountOf([]string{fmt.Sprint(st.Uid), fmt.Sprint(st.Gid)})
+		return AccountOf(int(st.Uid), int(st.Gid)), nil
 	}
 	return a, err
-}
-
-// accountOf takes the IDs of a user, of its group, and of further groups.
-func accountOf(ids []string) (Account, error) {
-	var numbers []uint32
-	for _, id := range ids {
-		n, err := strconv.ParseUint(id, 10, 32)
-		if err != nil {
-			return Account{}, fmt.Errorf("the ID of a user or group: %w", err)
-		}
-		numbers = append(numbers, uint32(n))
-	}
-	if len(numbers) < 2 {
-		return Account{}, fmt.Errorf("%q is not a user ID and a group ID", ids)
-	}
-	a := Account{Name: ids[0], Group: groupName(numbers[1]),
-		UID: numbers[0], GID: numbers[1], Groups: numbers[2:]}
-	if u, err := user.LookupId(ids[0]); err == nil {
-		a.Name = u.Username
-	}
-	return a, nil
 }
 
 func groupName(id uint32) string {

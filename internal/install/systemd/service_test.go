@@ -165,7 +165,7 @@ func TestParseState(t *testing.T) {
 
 func TestRuns(t *testing.T) {
 	for main, want := range map[int]bool{os.Getpid(): true, os.Getppid(): true, 0: false, 1 << 30: false} {
-		if got := must(State{PID: main}.Runs(os.Getpid()))(t); got != want {
+		if got := (State{PID: main}).Runs(os.Getpid(), os.Getppid()); got != want {
 			t.Errorf("main process %d: %v", main, got)
 		}
 	}

@@ -93,11 +93,7 @@ func parseState(show string, boot time.Time) (s State, err error) {
 
 // Runs says whether a process is the unit's main process, or a child of that wrapper. A process
 // that somebody started by hand may be in the unit of sshd or cron, but is neither.
-func (s State) Runs(pid int) (bool, error) {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	child := strings.Contains(string(status), fmt.Sprintf("\nPPid:\t%d\n", s.PID))
-	return s.PID != 0 && (s.PID == pid || child), err
-}
+func (s State) Runs(pid, parent int) bool { return s.PID != 0 && (s.PID == pid || s.PID == parent) }
 
 // Environ is the environment that the unit's settings give to its process.
 func (s State) Environ() ([]string, error) {

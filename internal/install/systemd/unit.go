@@ -210,7 +210,7 @@ func (u *Unit) Account() (Account, error) {
 	name := cmp.Or(u.Get("User"), Root.Name)
 	a, err := Lookup(name)
 	if errors.As(err, new(user.UnknownUserIdError)) {
-		a, err = accountOf([]string{name, name})
+		a, err = parseAccount([]string{name, name})
 	}
 	if err != nil {
 		return Account{}, err
