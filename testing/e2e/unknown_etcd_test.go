@@ -13,15 +13,15 @@ import (
 	"twok/testing/lab"
 )
 
-// installLaterEtcd installs the pinned 3.7 with the version 3.8 written into it.
+// installLaterEtcd installs a copy of the site's etcd whose --version prints 13.7 for 3.7. With a
+// later version inside too, etcd would not know its own storage schema, and would not start.
 func (s switchable) installLaterEtcd() {
 	s.Helper()
-	known, err := lab.Etcd(s.Context(), "3.7", os.Stderr)
+	program, err := os.ReadFile(s.real)
 	s.Must(err)
-	program, err := os.ReadFile(known.Etcd)
-	s.Must(err)
-	later := strings.Replace(known.Version, "3.7", "3.8", 1)
-	program = bytes.ReplaceAll(program, []byte(known.Version), []byte(later))
+	// Each string has to keep its length, so the line's end moves to the next one.
+	program = bytes.ReplaceAll(program, []byte("etcd Version: %s\n"), []byte("etcd Version: 1%s"))
+	program = bytes.ReplaceAll(program, []byte("Git SHA: %s\n"), []byte("\nGitSHA: %s\n"))
 	s.Must(os.WriteFile(s.link+".later", program, 0o755))
 	s.install(s.link + ".later")
 }
