@@ -135,7 +135,8 @@ func TestWhatTheCallerLearns(t *testing.T) {
 	t.Setenv("SECRET", "x")
 	out, err := Output(t.Context(), "/bin/sh", "-c", `echo "$0:$SECRET"; echo why >&2; exit 3`)
 	exit, exited := errors.AsType[*exec.ExitError](err)
-	if !exited || exit.ExitCode() != 3 || string(exit.Stderr) != "why\n" || string(out) != "/bin/sh:\n" {
+	if !exited || exit.ExitCode() != 3 || string(exit.Stderr) != "why\n" ||
+		string(out) != "/bin/sh:\n" {
 		t.Errorf("%q, %v", out, err)
 	}
 	plain := copyOf(t, "/bin/cat", 0o600)
