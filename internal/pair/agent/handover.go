@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"sync/atomic"
 	"time"
 
@@ -19,6 +18,7 @@ import (
 	"twok/internal/pair/maintain"
 	"twok/internal/pair/observe"
 	"twok/internal/pair/preflight"
+	"twok/internal/unprivileged"
 )
 
 // handOverState is what an agent knows about its member's planned stop (P24).
@@ -111,8 +111,8 @@ func (a *Agent) awaitStop(ctx, lifetime context.Context) {
 	}
 }
 
-// mayHandOver collects what maintain.CouldRejoin evaluates. It inspects the programs now, because
-// an upgrade replaces them just before the restart.
+// mayHandOver collects what maintain.CouldRejoin evaluates. It repeats the checks now, because
+// an upgrade replaces programs and settings just before the restart.
 func (a *Agent) mayHandOver(ctx context.Context) error {
 	if !a.cfg().Etcd.Process().Running {
 		return maintain.ErrNoProcess
@@ -131,11 +131,16 @@ func (a *Agent) mayHandOver(ctx context.Context) error {
 	ownData := st.facts.byRehearsal && st.Why() == st.facts.why
 	claimOnly := a.cfg().Mode == daemon.Enforce && (ownData || st.Why() == failover.VoteUnsure)
 	m := maintain.Leaver{Armed: st.Armed || st.Whole && claimOnly, Reason: st.Reason}
+	calls := make(chan error, 1)
 	if m.Armed {
-		calls := make(chan error, 1)
 		go func() { calls <- a.tryRejoinCalls(ctx) }()
-		p := preflight.InspectProcess(ctx, a.cfg().Etcd)
-		m.NextEtcd = etcdapi.Minor(cmp.Or(p.Next.Version, p.Version))
+	}
+	if m.Armed || st.Why() == failover.Barred { // the check then has the remedy
+		facts := a.inspector.InspectAgain(ctx)
+		m.Checks = preflight.RejoinObstacle(preflight.Run(facts))
+		m.NextEtcd = etcdapi.Minor(cmp.Or(facts.Process.Next.Version, facts.Process.Version))
+	}
+	if m.Armed {
 		m.NextAgent = nextAgentError(ctx)
 		m.OtherEtcd = a.poller.Observation().PeerVersion
 		m.Calls = <-calls
@@ -151,7 +156,7 @@ func nextAgentError(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, maintain.HandOverCallTimeout)
 	defer cancel()
-	help, err := exec.CommandContext(ctx, path, "--help").Output()
+	help, err := unprivileged.Output(ctx, path, "--help")
 	if err == nil && !bytes.Contains(help, []byte("hand-over")) {
 		err = fmt.Errorf("%s is an earlier release", path)
 	}
