@@ -196,3 +196,25 @@ func (p *pair) snapshot(site string) string {
 	p.Must(errors.Join(err, r.Close(), f.Close()))
 	return path
 }
+
+// etcd 3.6 is installed just before a planned stop, at a member that was alone under 3.5. It hands
+// over only when its log is no longer exposed (P24, P33).
+func TestHandOverAwaitsTheSnapshot(t *testing.T) {
+	long(t)
+	p := prepare(t, "3.6", func(c *lab.Config) { c.EtcdFlags = []string{"--snapshot-count", "5000"} })
+	program := p.switchable("a", "3.5")
+	p.switchable("b", "3.5")
+	p.Site("a").AgentFlags("--hand-over")
+	p.Must(p.Start(p.WaitContext()))
+	p.WaitForWhole()
+	p.drain("b")
+	p.maintain(0, "undrain")
+	p.WaitForWhole()
+	program.point(lab.Binary(t, "3.6"))
+	p.Site("a").StopAgent()
+	for _, line := range []string{"so that etcd takes a snapshot", "handed over"} {
+		if !p.logContains("a", line) {
+			t.Errorf("the log lacks %q", line)
+		}
+	}
+}

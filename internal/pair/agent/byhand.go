@@ -75,7 +75,8 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 	}
 	if v := state.Site().Version; v != 0 && !preflight.SupportedLine(v) {
 		return res, &RefusedError{failover.Barred,
-			fmt.Errorf("these are the files of etcd %d.%d, which twok does not support", v>>16, v&0xffff)}
+			fmt.Errorf("these are the files of etcd %d.%d, which twok does not support: "+
+				"upgrade twok", v>>16, v&0xffff)}
 	}
 	etcd, err := etcdprocess.NewSignal(etcdprocess.Config{DataDir: cfg.DataDir, Logger: cfg.Logger})
 	if err != nil {

@@ -117,10 +117,14 @@ func (a *Agent) mayHandOver(ctx context.Context) error {
 	if !a.cfg().Etcd.Process().Running {
 		return maintain.ErrNoProcess
 	}
+	if a.awaitSnapshot(ctx) {
+		return maintain.Leaver{Reason: failover.SnapshotDue.String()}.CouldRejoin()
+	}
 	// A pair that has just become whole is armed within a moment.
 	pending := func() bool {
 		why := a.Status().Why()
-		return why == failover.TokenPending || why == failover.DataUnchecked
+		return why == failover.TokenPending || why == failover.DataUnchecked ||
+			why == failover.SnapshotDue
 	}
 	for end := time.Now().Add(time.Second); pending() && time.Now().Before(end); {
 		daemon.Sleep(ctx, a.cfg().Tick)

@@ -24,6 +24,8 @@ const (
 	fillBatch = 250
 	// maxFill entries take minutes. Beyond that, a restart beside the agent is the cheaper remedy.
 	maxFill = 1_000_000
+	// fillBeforeStop is how long a planned stop waits for the snapshot.
+	fillBeforeStop = 20 * time.Second
 )
 
 // provokeSnapshots fills the log whenever it is exposed, until ctx ends.
@@ -71,4 +73,18 @@ func (a *Agent) fill(ctx context.Context, entries uint64) error {
 		}
 	}
 	return nil
+}
+
+// awaitSnapshot gives the filling some time before a hand-over, and says whether the log is still
+// exposed. An upgrade installs etcd 3.6 just before the stop, so the last finding may be outdated.
+func (a *Agent) awaitSnapshot(ctx context.Context) (exposed bool) {
+	end := time.Now().Add(fillBeforeStop)
+	for a.inspector.IsExposed(ctx) {
+		fills := a.cfg().Mode == daemon.Enforce && a.mayFill() &&
+			a.inspector.EntriesToSnapshot() <= maxFill
+		if !fills || time.Now().After(end) || !daemon.Sleep(ctx, 5*observe.RaftInterval) {
+			return true
+		}
+	}
+	return false
 }

@@ -44,7 +44,8 @@ type raftWatch struct {
 	mu      sync.Mutex
 	subject raftSubject
 	found   raftconf.Finding
-	err     error // why there is no finding
+	err     error  // why there is no finding
+	next    uint32 // the version of etcd's next start that it was made for
 	// repairs counts the attempts at a repair. A finding from before the last one is dropped.
 	repairs int
 	// repairErr is why the last one has failed, at repairedAt.
@@ -167,6 +168,7 @@ func (ins *Inspector) renewFinding(ctx context.Context, etcd etcdprocess.Process
 	before := w.found
 	if w.repairs == in.repairs {
 		w.subject = in.subject
+		w.next = in.next
 		w.found = found
 		w.err = err
 		w.settled = nil
@@ -214,6 +216,24 @@ func (ins *Inspector) EntriesToSnapshot() uint64 {
 	self, _ := ins.poller.Identity()
 	found, _ := ins.raft.finding(ins.cfg().Etcd.Process(), self) // without one nothing is due
 	return found.EntriesToSnapshot
+}
+
+// IsExposed says whether the log is exposed to the etcd that is installed at this moment.
+func (ins *Inspector) IsExposed(ctx context.Context) bool {
+	ins.poller.readProcess(ctx, 0)
+	next := ins.stateFile.Site().Version
+	ins.raft.mu.Lock()
+	known := ins.raft.next == next
+	ins.raft.mu.Unlock()
+	if known {
+		return ins.EntriesToSnapshot() > 0
+	}
+	etcd := ins.cfg().Etcd.Process()
+	found, err := ins.agent.Raft().inspectRaft(ctx, etcd, ins.poller.RunningVersion(etcd))
+	if err != nil {
+		ins.log.Debug("Raft's voters are not known for the installed etcd", zap.Error(err))
+	}
+	return found.State == failover.RaftExposed
 }
 
 // raftCheck is the value of Obs.Raft. Agreement counts only together with the rest of what is known
