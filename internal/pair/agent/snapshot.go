@@ -25,7 +25,7 @@ const (
 	// maxFill entries take minutes. Beyond that, a restart beside the agent is the cheaper remedy.
 	maxFill = 1_000_000
 	// fillBeforeStop is how long a planned stop waits for the snapshot.
-	fillBeforeStop = 20 * time.Second
+	fillBeforeStop = 10 * time.Second
 )
 
 // provokeSnapshots fills the log whenever it is exposed, until ctx ends.
