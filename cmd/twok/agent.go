@@ -133,6 +133,11 @@ func agentSettings(c *agent.Config) setting.Set {
 			"comma-separated `NAMES` of environment variables to hide from a supervised etcd; "+
 				"a trailing * is a wildcard, and TWOK_* is always hidden").Default("TWOK_*").AtStart(),
 		daemon.ModeSetting(&c.Mode),
+		setting.Text(&c.Former.URL, "former-arbiter", "`URL` of the record that the pair has left; "+
+			"a member that leads alone retires it when its store responds").Normalize(stores.Normalize),
+		setting.Text(&c.Former.CAFile, "former-arbiter-ca-file", "`FILE` with the former arbiter's CA"),
+		setting.Text(&c.Former.TokenFile, "former-arbiter-token-file",
+			"`FILE` with the former arbiter's token"),
 		setting.Text(&c.TraceFile, "trace", "append each decision to `FILE`, one JSON object per line").
 			AtStart(),
 	})

@@ -10,6 +10,7 @@ import (
 	"twok/arbiter"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/readback"
+	"twok/internal/pair/recordtext"
 	"twok/internal/pair/stores"
 	"twok/internal/ui"
 )
@@ -88,6 +89,15 @@ func readRecord(ctx context.Context, r arbiter.Register) (storedRecord, error) {
 		err = arbiterError(fmt.Errorf("read %v: %w", r, err))
 	}
 	return storedRecord{rec, data, v}, err
+}
+
+// refuseRetired is for a command that would change the record, which no agent would act on.
+func refuseRetired(rec arbiter.Record) error {
+	if !failover.IsRetired(rec) {
+		return nil
+	}
+	return ui.Hint(ui.WithCode(errors.New(recordtext.Retired), exitMisconfigured),
+		"run this command on the other member, or "+recordtext.RetiredRemedy)
 }
 
 // arbiterError gives an error of a register or of Decode its exit code and hint.

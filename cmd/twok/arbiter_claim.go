@@ -226,9 +226,8 @@ func (o *claimOptions) plan(ctx context.Context, rec storedRecord) (cs force.Cas
 		return cs, err
 	}
 	if failover.IsRetired(rec.Record) {
-		err := errors.New("this record is retired: the pair has moved to another one")
-		return cs, ui.Hint(ui.WithCode(err, exitMember), "give this agent the other member's arbiter; "+
-			"if that is lost too, use a new record name with --record-lost: docs/tasks/force-claim.md")
+		return cs, ui.Hint(ui.WithCode(errors.New(recordtext.Retired), exitMember),
+			recordtext.RetiredRemedy+"; if that arbiter is lost too, see docs/tasks/force-claim.md")
 	}
 	remade := false
 	if o.recordLost {

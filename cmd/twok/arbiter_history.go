@@ -8,6 +8,7 @@ import (
 
 	"twok/arbiter"
 	"twok/internal/daemon/setting"
+	"twok/internal/pair/failover"
 	"twok/internal/pair/recordtext"
 	"twok/internal/ui"
 )
@@ -35,6 +36,10 @@ func (o *historyOptions) settings() setting.Set {
 
 func (o *historyOptions) run(c *cli.Context) error {
 	_, rec, err := o.openRecord(c.Context)
+	if failover.IsRetired(rec.Record) {
+		fmt.Fprintf(c.App.ErrWriter, "warning: %s, and later claims are not listed here\n",
+			recordtext.Retired)
+	}
 	switch {
 	case err != nil:
 		return err

@@ -50,6 +50,9 @@ or that a pair has used. If one member is alone during the move, the other one r
 empty log. Agents that already use this --arbiter adopt the record automatically. An agent with
 another URL reports record-elsewhere, and the pair is unprotected until you change its --arbiter.
 
+With --old-arbiter, the record that the pair leaves is retired, so that no claim can be forced by
+it. If that fails, the command only warns: run it again. A retired record's key can be reused.
+
 Exit codes:
 0      the pair is bound to the record, or already was
 2      usage error

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -69,7 +70,7 @@ func (o *drainOptions) run(c *cli.Context) error {
 	}
 	ctx := c.Context
 	reg, rec, err := o.openRecord(ctx)
-	if err != nil {
+	if err := cmp.Or(err, refuseRetired(rec.Record)); err != nil {
 		return err
 	}
 	dialer, urls, err := o.members.Resolve(ctx)
@@ -166,8 +167,8 @@ func (o *undrainOptions) settings() setting.Set {
 }
 
 func (o *undrainOptions) run(c *cli.Context) error {
-	reg, _, err := o.openRecord(c.Context) // the errors of this read have hints
-	if err != nil {
+	reg, stored, err := o.openRecord(c.Context) // the errors of this read have hints
+	if err := cmp.Or(err, refuseRetired(stored.Record)); err != nil {
 		return err
 	}
 	rec, was, err := maintain.Undrain(c.Context, reg, o.timeout)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -131,7 +132,8 @@ func (o *pairOptions) changeRecord(ctx context.Context, edit maintain.Edit,
 	}
 	ctx, cancel := context.WithTimeout(ctx, o.timeout)
 	defer cancel()
-	if _, err := readRecord(ctx, reg); err != nil { // its errors have hints
+	stored, err := readRecord(ctx, reg) // its errors have hints
+	if err := cmp.Or(err, refuseRetired(stored.Record)); err != nil {
 		return rec, err
 	}
 	rec, err = maintain.Change(ctx, reg, edit)

@@ -43,6 +43,7 @@ func planAgent(ctx context.Context, in *installation) (err error) {
 	if in.get("arbiter") == "" {
 		return nil // the caller names the missing flag, before anybody looks for etcd
 	}
+	defer in.tidyFormerFiles() // last, because supervise mode sets Obsolete
 	if err := in.addArbiterAccess(); err != nil {
 		return err
 	}

@@ -65,6 +65,9 @@ func (in *installation) join(ctx context.Context) error {
 	case former == "", !in.service.IsInstalled() && !IsSupervising():
 	case !hadCA:
 		in.move = toNewArbiter
+		if err := in.keepFormerArbiter(); err != nil {
+			return err
+		}
 	case path.Base(former) == path.Base(record.String()): // another name may be mistyped
 		in.move = toSameArbiter
 	}

@@ -99,6 +99,9 @@ func (in *installation) movePair(ctx context.Context) (err error) {
 	}
 	defer func() { err = errors.Join(err, trial.Close()) }()
 	rec, err := in.readRecord(ctx, trial)
+	if failover.IsRetired(rec) {
+		rec, err = arbiter.Record{}, in.mayReuseRetired()
+	}
 	if err != nil || in.move == toSameArbiter && failover.WasUsed(rec) {
 		return err
 	}

@@ -101,6 +101,9 @@ func (p *Pair) Evaluate(now time.Time) {
 			}
 		}
 	}
+	if ev.recordProblem == recordtext.Retired {
+		ev.setOutlook("No member can take over by this arbiter, because %s.", recordtext.Retired)
+	}
 	if len(alone) == 1 && ev.Arbiter.failed() {
 		ev.Outlook += " No member rejoins until its agent can read the arbiter."
 	}
@@ -154,6 +157,11 @@ func (ev *evaluation) validateRecord() {
 		}
 		return
 	}
+	if failover.IsRetired(*rec) {
+		ev.recordProblem = recordtext.Retired
+		ev.addRemedy("%s", recordtext.RetiredRemedy)
+		return
+	}
 	for _, m := range ev.Members {
 		switch {
 		case m.etcd != nil && m.etcd.Cluster != rec.ClusterID:
@@ -162,6 +170,10 @@ func (ev *evaluation) validateRecord() {
 		case m.agentReport() != nil && m.agentReport().Generation > rec.Generation:
 			ev.recordProblem = fmt.Sprintf("the record is at generation %d, and the agent of %s has read %d",
 				rec.Generation, m, m.agentReport().Generation)
+			return
+		case m.says(failover.SplitBrain) && arbiter.KnownID(rec.Survivor.ID) == m.ID:
+			// By this record it would be the true survivor whose writes are discarded (P37).
+			ev.recordProblem = fmt.Sprintf("the record names %s, but the other member has a newer one", m)
 			return
 		}
 	}
@@ -223,6 +235,8 @@ func (ev *evaluation) evaluateAlone(alone []Member) {
 		ev.setState(Alone, "%s accepts writes alone.", m)
 		rejoin := "The other member rejoins when the two reach each other."
 		switch {
+		case says(failover.SplitBrain):
+			rejoin = "The other member was stopped, because it led alone too."
 		case len(ev.filter(func(o Member) bool { return o.says(failover.NotKeepingUp) })) > 0:
 			rejoin = "The other member stays a learner until it keeps up."
 		case len(ev.filter(Member.isStuck)) > 0:
@@ -303,7 +317,7 @@ func (ev *evaluation) adviseNoForce() {
 // addRecordRemedy says how to read the record, if it was not read.
 func (ev *evaluation) addRecordRemedy() {
 	switch {
-	case ev.rec != nil:
+	case ev.rec != nil, ev.recordProblem == recordtext.Retired:
 	case ev.Arbiter.URL == "":
 		ev.addRemedy("pass --arbiter, because the record says which member took over")
 	case ev.recordProblem != "":

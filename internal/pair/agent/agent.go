@@ -182,6 +182,9 @@ func (a *Agent) startWorkers(running, lifetime context.Context) {
 		g.Go(func() { a.serveDigests(ctx) })
 		g.Go(func() { a.provokeSnapshots(ctx) })
 	}
+	if cfg.Mode == daemon.Enforce && cfg.Former.URL != "" {
+		g.Go(func() { a.retireFormer(ctx) })
+	}
 	if cfg.Scratch != nil && cfg.Mode != daemon.Off {
 		a.poller.SetStoreState(a.storeAtStart())
 		g.Go(func() { a.probeStore(ctx) })

@@ -25,8 +25,8 @@ import (
 
 // Config is an agent's configuration. Default fills what is zero, Validate says what is wrong.
 //
-// The settings of `twok agent` are bound to Given, ArbiterName, Mode and the fields from HandOver
-// to HoldDown. [Daemon] works out the others from those, and from etcd's settings.
+// The settings of `twok agent` are bound to Given, ArbiterName, Former, Mode and the fields from
+// HandOver to HoldDown. [Daemon] works out the others from those, and from etcd's settings.
 type Config struct {
 	Given etcdsettings.Access // what is not given here is taken from etcd
 
@@ -35,7 +35,8 @@ type Config struct {
 	PeerURL   string // the local etcd's peer port
 
 	Arbiter     arbiter.Register
-	ArbiterName string // for status and log
+	ArbiterName string        // for status and log
+	Former      stores.Former // has a record to retire
 	// Scratch opens an independent client of the probe's register, whose name is the record's name
 	// plus the suffix. Nil: the store is trusted without a probe.
 	Scratch func(suffix string) (arbiter.Register, error)

@@ -14,9 +14,23 @@ import (
 // often (P10, P15).
 const maxWriteInterval = 3 * time.Minute
 
+// Retired and RetiredRemedy are what every command says of a record that a pair has left (P3).
+const (
+	Retired       = "the record is retired: the pair has moved to another one"
+	RetiredRemedy = "give this member's agent the arbiter that the other agent uses " +
+		"(docs/tasks/move-store.md)"
+)
+
 // Explain says what a record means, for people: who survives, since when, whether the pair is
 // whole, and what would happen if the network partitioned now. Ages are by the writers' clocks.
 func Explain(r arbiter.Record, now time.Time) (sentences []string) {
+	if failover.IsRetired(r) { // the rest of it is a copy of the other record, as that was then
+		return []string{
+			fmt.Sprintf("This record was retired %s, because the pair has moved to another one. "+
+				"No member can take over by it, even with a forced claim.", Age(r.WrittenAt, now)),
+			"If a member still uses it, " + RetiredRemedy + ".",
+		}
+	}
 	add := func(format string, args ...any) {
 		sentences = append(sentences, fmt.Sprintf(format, args...))
 	}
