@@ -46,7 +46,7 @@ func (a *Agent) retireFormer(ctx context.Context) {
 	}
 }
 
-// survivorsRecord returns the ID of the record if this member leads alone by it, and is bound to it.
+// survivorsRecord returns the record's ID if this member leads alone by it, and is bound to it.
 func survivorsRecord(st *Status, token failover.Token) (id string, ok bool) {
 	leads := st.Phase() == failover.Alone && st.Survivor == st.MemberID
 	return token.RecordID, leads && token.Present && !token.Bad && token.RecordID == st.record.ID

@@ -19,9 +19,9 @@
 // # Invariants
 //
 //  1. Init takes over an existing record in two cases only. The record is of this cluster, and is
-//     retired or was never used, as an interrupted Init leaves it. Or the record is of this pair, no agent can
-//     use it any more, and the caller asks to replace it. Garbage counts as this pair's if it holds
-//     the pair's record ID, or if the caller says so.
+//     retired or was never used, as an interrupted Init leaves it. Or the record is of this pair,
+//     no agent can use it any more, and the caller asks to replace it. Garbage counts as this
+//     pair's if it holds the pair's record ID, or if the caller says so.
 //  2. A token of another record is replaced only if the caller asks for it.
 //  3. Between the writes of record and token, nobody may claim by the new record. Claims by the old
 //     record work as before. A member with the new token in its log, applied or not, may not claim
