@@ -4,12 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"strings"
 	"testing"
 
 	"twok/arbiter"
 	"twok/arbiter/httpcas"
+	"twok/internal/pair/failover"
 	"twok/testing/lab"
 )
 
@@ -123,15 +123,14 @@ func TestRebind(t *testing.T) {
 			t.Error("the loser kept a log of another record")
 		}
 	}
-	// The records that were left are as they were.
-	for key, want := range map[string]string{"pair": first.ID, "second": second.Record} {
+	for key, left := range map[string]string{"pair": first.ID, "second": second.Record} {
 		r, err := httpcas.New(httpcas.Config{URL: url(key)})
 		p.Must(err)
 		b, _, err := r.Read(p.WaitContext())
 		p.Must(err)
 		old, err := arbiter.Decode(b)
-		if err != nil || old.ID != want {
-			t.Error(fmt.Sprintf("%s: %+v", key, old), err)
+		if err != nil || old.ID == left || !failover.IsRetired(old) {
+			t.Errorf("%s is not retired: %+v, %v", key, old, err)
 		}
 	}
 }

@@ -8,11 +8,12 @@ import (
 	"twok/testing/lab"
 )
 
-// Releases for the downgrade: one whose units give etcd the agent's variables, and
-// one that has no hand-over and no packages.
+// Releases for the downgrade: one whose units give etcd the agent's variables,
+// one that has no hand-over and no packages, and one that has no --former-arbiter.
 const (
-	withOldUnits    = "73ea9f5"
-	withoutHandOver = "8405b06"
+	withOldUnits         = "73ea9f5"
+	withoutHandOver      = "8405b06"
+	withoutFormerArbiter = "54accbd"
 )
 
 // everything says that the whole table of routine actions runs, and not the gate's selection.
@@ -23,7 +24,8 @@ func buildTools(ctx context.Context) error {
 	_, etcdErr := lab.Etcd(ctx, "3.7", os.Stderr)
 	_, ctlErr := lab.Etcdctl(ctx, "3.7", os.Stderr)
 	_, utlErr := lab.Etcdutl(ctx, "3.7", os.Stderr)
-	if err := errors.Join(etcdErr, ctlErr, utlErr); err != nil || !everything {
+	_, lastErr := lab.ReleasedProgram(ctx, withoutFormerArbiter)
+	if err := errors.Join(etcdErr, ctlErr, utlErr, lastErr); err != nil || !everything {
 		return err
 	}
 	_, etcdErr = lab.Etcd(ctx, "3.6", os.Stderr)
