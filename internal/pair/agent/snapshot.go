@@ -10,6 +10,7 @@ import (
 
 	"twok/internal/daemon"
 	"twok/internal/pair/failover"
+	"twok/internal/pair/maintain"
 	"twok/internal/pair/observe"
 )
 
@@ -24,8 +25,6 @@ const (
 	fillBatch = 250
 	// maxFill entries take minutes. Beyond that, a restart beside the agent is the cheaper remedy.
 	maxFill = 1_000_000
-	// fillBeforeStop is how long a planned stop waits for the snapshot.
-	fillBeforeStop = 10 * time.Second
 )
 
 // provokeSnapshots fills the log whenever it is exposed, until ctx ends.
@@ -78,7 +77,7 @@ func (a *Agent) fill(ctx context.Context, entries uint64) error {
 // awaitSnapshot gives the filling some time before a hand-over, and says whether the log is still
 // exposed. An upgrade installs etcd 3.6 just before the stop, so the last finding may be outdated.
 func (a *Agent) awaitSnapshot(ctx context.Context) (exposed bool) {
-	end := time.Now().Add(fillBeforeStop)
+	end := time.Now().Add(maintain.SnapshotTimeout)
 	for a.inspector.IsExposed(ctx) {
 		fills := a.cfg().Mode == daemon.Enforce && a.mayFill() &&
 			a.inspector.EntriesToSnapshot() <= maxFill

@@ -47,8 +47,8 @@ func (a *Agent) writeToken(ctx context.Context, act failover.Action, e *failover
 }
 
 // sample takes an applied position of this member with its entry's term (P10, P16), and the pair
-// token and the voters that it has applied by then. The write in between makes sure that the index was applied
-// after the term was, and that a pair has committed an entry now.
+// token and the voters that it has applied by then. The write in between makes sure that the index
+// was applied after the term was, and that a pair has committed an entry now.
 func (a *Agent) sample(ctx context.Context, e *failover.Event) error {
 	c := a.local
 	// The first error ends the sample. Put and Get would wait until the deadline for an etcd that

@@ -95,8 +95,8 @@ func (o Options) askAgent(ctx context.Context, request control.HandOverRequest,
 	if err != nil {
 		return maintain.Outcome{}, fmt.Errorf("%w: %w", control.ErrNoAgent, err)
 	}
-	// The agent needs Wait and four Timeouts at most, unless it hangs.
-	ctx, cancel := context.WithTimeout(ctx, request.Wait+4*o.Timeout)
+	// The agent needs the wait for a snapshot, Wait and four Timeouts at most, unless it hangs.
+	ctx, cancel := context.WithTimeout(ctx, maintain.SnapshotTimeout+request.Wait+4*o.Timeout)
 	defer cancel()
 	return control.HandOver(ctx, dir, request)
 }

@@ -26,6 +26,9 @@ const HandOverTimeout = 12 * time.Second
 // HandOverCallTimeout bounds each call to the arbiter in a hand-over.
 const HandOverCallTimeout = 3 * time.Second
 
+// SnapshotTimeout is how long a hand-over first waits for the snapshot of an exposed log (P33).
+const SnapshotTimeout = 10 * time.Second
+
 // surveyTimeout bounds each answer of a member, because a stop must not wait for a lost site. It
 // covers a new connection with TLS to a distant one.
 const surveyTimeout = 2 * time.Second

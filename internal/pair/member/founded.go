@@ -9,8 +9,8 @@ import (
 )
 
 // A cluster is plainly new if it has no key, or if it is within both of these limits (P23). A
-// kube-apiserver writes some hundred objects into an empty etcd in its first seconds. What a restore
-// has brought along does not count, and nor does the time until its first start.
+// kube-apiserver writes some hundred objects into an empty etcd in its first seconds. What a
+// restore has brought along does not count, and nor does the time until its first start.
 const (
 	newClusterRevisions = 1000
 	newClusterAge       = 10 * time.Minute

@@ -65,7 +65,7 @@ type Finding struct {
 	// AloneUntil is the last index at which a replay by etcd 3.6 has this member as Raft's only voter.
 	// Log.OlderVersion matters up to there. Zero: there is no such index.
 	AloneUntil uint64
-	// EntriesToSnapshot is, for RaftExposed, how many more entries make the running etcd take a snapshot.
+	// EntriesToSnapshot is, for RaftExposed, how many more entries make etcd take a snapshot.
 	EntriesToSnapshot uint64
 }
 
