@@ -191,8 +191,9 @@ type lostWrites struct {
 				Value []byte
 			}
 		}
-		Status   string
-		Internal bool
+		Status         string
+		Internal       bool
+		MayPredateFork bool `json:"may_predate_fork"`
 	}
 	Changes []struct {
 		Op       string
@@ -205,13 +206,13 @@ type lostWrites struct {
 // lists from its directory, and nothing else, but for writes of unknown outcome that were under way
 // at an end. It returns how many acknowledged ones there are. passed are the ledgers of the other
 // member from before the cut: what it had passed on to this one, and never got an answer for, may
-// be listed too.
+// be listed too. So may other keys, if they are marked as perhaps shared.
 func (l *ledger) lostExactly(dir string, passed ...*ledger) int {
 	l.Helper()
 	held := l.held()
 	code, out, errs := l.run("lost-writes", "--data-dir", dir, "--arbiter", l.Arbiter, "--json",
 		"--endpoints", l.Site("a").ClientURL, "--endpoints", l.Site("b").ClientURL)
-	if code != 0 || strings.Contains(out, "INCOMPLETE") {
+	if code != 0 || strings.Contains(out, "contradict") {
 		l.Fatalf("lost-writes: status %d, %s%s", code, out, errs)
 	}
 	var got lostWrites
@@ -237,6 +238,9 @@ func (l *ledger) lostExactly(dir string, passed ...*ledger) int {
 		_, wrote := begun[key]
 		switch rev, ok := want[key]; {
 		case k.Internal || strings.HasPrefix(key, "/twok/"):
+		case k.MayPredateFork && !ok:
+		case k.MayPredateFork:
+			l.Errorf("listed: %s, which is lost, as perhaps shared", key)
 		case unconfirmed[key]:
 			unknown++
 		case !wrote:

@@ -2,6 +2,7 @@ package lostwrites
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -17,16 +18,37 @@ type boundary struct {
 	madeBy map[int64]uint64 // the entry that made a revision, where only one can have made it
 }
 
+// revisionsAt turns the bounds of a fork from entries into revisions.
+func (d *dir) revisionsAt(f Fork) (b boundary, err error) {
+	b = boundary{lo: d.newest, hi: d.newest, madeBy: map[int64]uint64{}}
+	if f.Low <= d.applied {
+		b, err = d.align(f)
+	}
+	if f.Low == 1 { // a restored database has revisions from before the first entry
+		b.lo = 1
+	}
+	maps.Copy(b.madeBy, d.replayedBy)
+	for rev, index := range d.replayedBy {
+		if index < f.Low {
+			b.lo = max(b.lo, rev)
+		}
+		if index < f.High {
+			b.hi = max(b.hi, rev)
+		}
+	}
+	return b, err
+}
+
 // align lays the log's entries up to d.applied beside the revisions of the database. Both are in
 // the same order, and each entry made one revision or none. Hence the latest entry that can have
 // made a revision, and whose successors can have made the revisions behind it, is an upper bound
-// for the entry that did; the earliest one is a lower bound. An entry that can have made a revision
-// is assumed to be in the log and not before its beginning.
-func (d *dir) align(fork uint64) (boundary, error) {
+// for the entry that did; the earliest one is a lower bound. If an entry of the log puts the very
+// value of a revision, that revision is assumed not to be from before the log's beginning.
+func (d *dir) align(f Fork) (boundary, error) {
 	b := boundary{hi: d.newest, madeBy: map[int64]uint64{}}
 	first := d.summary.First.Index
 	if first == 0 || first > d.applied { // the log has nothing of what was applied
-		b.lo = d.lowestBefore(d.newest, d.applied+1-fork)
+		b.lo = d.lowestBefore(d.newest, d.applied+1-f.Low)
 		return b, nil
 	}
 	latest := map[int64]uint64{}
@@ -49,16 +71,21 @@ func (d *dir) align(fork uint64) (boundary, error) {
 		latest[base] = at
 		at--
 	}
-	if first > fork {
-		b.lo = d.lowestBefore(base, first-fork)
+	if first > f.Low {
+		b.lo = d.lowestBefore(base, first-f.Low)
 	} else {
 		b.lo = base
-		for rev := d.bumps.After(b.lo); latest[rev] > 0 && latest[rev] < fork; rev = d.bumps.After(rev) {
-			b.lo = rev
+		for r := d.bumps.After(b.lo); latest[r] > 0 && latest[r] < f.Low; r = d.bumps.After(r) {
+			b.lo = r
 		}
 	}
 	at = first
 	for rev := d.bumps.After(base); rev <= d.newest; rev = d.bumps.After(rev) {
+		rows := d.revs[d.from(rev):d.from(rev+1)]
+		hasValue := slices.ContainsFunc(rows, func(r revision) bool { return !r.tombstone })
+		if at == first && first > 1 && !hasValue {
+			continue // an entry that is gone can have made it too
+		}
 		for ; at < latest[rev]; at++ {
 			if ok, err := d.canHaveMade(at, rev); err != nil {
 				return b, err
@@ -66,7 +93,7 @@ func (d *dir) align(fork uint64) (boundary, error) {
 				break
 			}
 		}
-		if at >= fork {
+		if at >= f.High {
 			b.hi = min(b.hi, d.bumps.Before(rev))
 		}
 		if at == latest[rev] {

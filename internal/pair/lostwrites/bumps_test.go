@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -75,7 +76,7 @@ func TestOwnBump(t *testing.T) {
 			p.force("b", 5)
 			p.lead("b")
 
-			l := p.open(p.atFork())
+			l := p.open(p.against())
 			if l.LowRevision != fork || l.HighRevision != fork {
 				t.Errorf("the fork is at revision %d, not %d to %d", fork, l.LowRevision, l.HighRevision)
 			}
@@ -93,29 +94,20 @@ func TestOwnBump(t *testing.T) {
 			if !maps.Equal(got, want) {
 				t.Errorf("listed %v, want %v", got, want)
 			}
-			if notes := strings.Join(l.Notes, "\n"); strings.Contains(notes, "INCOMPLETE") {
-				t.Errorf("notes: %s", notes)
-			}
 
-			// The survivor's bump shows a fork that is too high.
-			l.LowRevision, l.HighRevision = fork+10, fork+10
+			// The survivor's bump refutes a fork that is too high, and takes its place.
+			l.LowRevision, l.HighRevision = fork+3*bump.Stride+9, fork+3*bump.Stride+9
 			p.Must(l.Compare(p.WaitContext(), p.Client("b")))
-			if notes := strings.Join(l.Notes, "\n"); strings.Count(notes, "INCOMPLETE") != 1 {
-				t.Errorf("notes: %s", notes)
+			after := func(k Key) bool { return string(k.Key) == "after" && !k.MayPredateFork }
+			if notes := strings.Join(l.Notes, "\n"); !strings.Contains(notes, "contradict") ||
+				!slices.ContainsFunc(l.Keys, after) {
+				t.Errorf("notes: %s; keys: %+v", notes, l.Keys)
 			}
 
-			// There is no INCOMPLETE note if either side's bumps cannot be read.
 			l.Notes = nil
-			p.Must(l.narrowByBumps(p.WaitContext(), withoutBumps{p.Client("b")}))
-			l.d.bumps, l.d.bumpsErr = nil, errors.New("deleted")
-			p.Must(l.Compare(p.WaitContext(), p.Client("b")))
+			p.Must(l.Compare(p.WaitContext(), withoutBumps{p.Client("b")}))
 			if len(l.Notes) != 1 || !strings.Contains(l.Notes[0], "may not read") {
 				t.Errorf("notes: %q", l.Notes)
-			}
-			l.LowRevision = fork
-			p.Must(l.narrowByBumps(p.WaitContext(), p.Client("b")))
-			if l.HighRevision >= fork+10 {
-				t.Errorf("without the directory's bumps, the survivor's leaves the fork at %d", l.HighRevision)
 			}
 
 			p.lead("a")

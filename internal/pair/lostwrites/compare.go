@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
-
-	etcdapi "twok/internal/etcd/api"
+	"golang.org/x/sync/errgroup"
 )
 
 // Status says what the other history has made of a key.
@@ -31,8 +29,13 @@ func (s Status) String() string {
 	return [...]string{"not-compared", "lost", "same", "superseded"}[s]
 }
 
-// maxValueBytes is how much of a present value is kept.
-const maxValueBytes = 1024
+const (
+	// maxValueBytes is how much of a present value is kept.
+	maxValueBytes = 1024
+	// readers is how many keys are read at a time. Each read waits for the other site, and without
+	// a lowest fork every key of the directory is read.
+	readers = 64
+)
 
 // Current is a key at the endpoints.
 type Current struct {
@@ -41,55 +44,93 @@ type Current struct {
 	Value              []byte // its beginning
 	Len                int    // of the whole value
 	Revision           int64  // of the key space when it was read
+	isSame             bool   // the whole value, or its absence, is what the directory has
 }
 
-// Compare reads the present value of each key from the survivor, linearizably and one by one, and
-// sets its Status. Where the log does not show the revision at the fork, its history is asked first
-// (HighRevision, MayPredateFork). Where the database was compacted beyond the fork, the survivor's
+// Compare reads the present value of each key from the survivor, linearizably, and sets its Status.
+// What the survivor shows narrows the fork (HighRevision, MayPredateFork), and a key whose only
+// change it has leaves the list. Where the database was compacted beyond the fork, the survivor's
 // keys show which were deleted; they are added to Changes and Keys. Nothing is written. Errors:
 // ErrOtherCluster; of the client, and then nothing counts as compared.
-func (l *Listing) Compare(ctx context.Context, c clientv3.KV) (err error) {
-	defer func() {
-		if err != nil {
-			for i := range l.Keys {
-				l.Keys[i].Now = nil
-				l.Keys[i].Status = NotCompared
-			}
-			err = fmt.Errorf("compare with the endpoints: %w", err)
-		}
-	}()
-	c = ofCluster{c, l.Cluster}
-	if err := l.narrowFork(ctx, c); err != nil {
+func (l *Listing) Compare(ctx context.Context, c clientv3.KV) error {
+	l.listChanges()
+	if err := l.compare(ctx, ofCluster{c, l.Cluster}); err != nil {
+		l.listChanges()
+		return fmt.Errorf("compare with the endpoints: %w", err)
+	}
+	return nil
+}
+
+func (l *Listing) compare(ctx context.Context, c clientv3.KV) error {
+	if err := l.narrow(ctx, c); err != nil {
 		return err
 	}
+	if l.isRefuted() {
+		refuted := l.Fork.Source
+		if err := l.list(l.d.anywhere("the endpoints")); err != nil {
+			return err
+		}
+		l.note("the endpoints contradict the fork from %s, so it was not used", refuted)
+		if err := l.narrow(ctx, c); err != nil {
+			return err
+		}
+	}
+	l.markUncertain()
+	l.dropShared()
 	if err := l.findDeleted(ctx, c); err != nil {
 		return err
 	}
 	for i := range l.Keys {
-		k := &l.Keys[i]
-		resp, err := c.Get(ctx, string(k.Key))
-		if err != nil {
-			return fmt.Errorf("key %.80q: %w", k.Key, err)
-		}
-		now := &Current{Revision: resp.Header.Revision}
-		var value []byte
-		if len(resp.Kvs) == 1 {
-			kv := resp.Kvs[0]
-			value = kv.Value
-			now.Exists = true
-			now.Mod = kv.ModRevision
-			now.Create = kv.CreateRevision
-			now.Lease = kv.Lease
-			now.Len = len(value)
-			now.Value = bytes.Clone(value[:min(len(value), maxValueBytes)])
-		}
-		k.Now = now
-		k.Status, err = l.statusOf(*k, value)
-		if err != nil {
-			return err
-		}
+		l.Keys[i].Status = l.statusOf(l.Keys[i])
 	}
+	l.listLeases()
 	return nil
+}
+
+// readKeys sets Now of each key.
+func readKeys(ctx context.Context, c clientv3.KV, keys []Key) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(readers)
+	for i := range keys {
+		g.Go(func() error {
+			if err := keys[i].read(ctx, c); err != nil {
+				return fmt.Errorf("key %.80q: %w", keys[i].Key, err)
+			}
+			return nil
+		})
+	}
+	return g.Wait()
+}
+
+func (k *Key) read(ctx context.Context, c clientv3.KV) error {
+	resp, err := c.Get(ctx, string(k.Key))
+	if err != nil {
+		return err
+	}
+	if len(resp.Kvs) == 0 {
+		k.Now = &Current{Revision: resp.Header.Revision, isSame: !k.Lost.Exists}
+		return nil
+	}
+	kv := resp.Kvs[0]
+	lost, err := k.Lost.Value.Bytes()
+	k.Now = &Current{Exists: true, Mod: kv.ModRevision, Create: kv.CreateRevision, Lease: kv.Lease,
+		Value: bytes.Clone(kv.Value[:min(len(kv.Value), maxValueBytes)]), Len: len(kv.Value),
+		Revision: resp.Header.Revision, isSame: k.Lost.Exists && bytes.Equal(lost, kv.Value)}
+	return err
+}
+
+// isAtEndpoints says whether the endpoints have the key's last change, with its very revision.
+func (k *Key) isAtEndpoints() bool { return k.Now.isSame && k.Now.Mod == k.Revision }
+
+// dropShared takes out each key whose only change the endpoints have. Without a lowest fork, those
+// are most keys.
+func (l *Listing) dropShared() {
+	shared := map[string]bool{}
+	for _, k := range l.Keys {
+		shared[string(k.Key)] = k.Changes == 1 && k.isAtEndpoints()
+	}
+	l.Keys = slices.DeleteFunc(l.Keys, func(k Key) bool { return shared[string(k.Key)] })
+	l.Changes = slices.DeleteFunc(l.Changes, func(c Change) bool { return shared[string(c.Key)] })
 }
 
 // ofCluster refuses the answers of every other cluster.
@@ -108,35 +149,22 @@ func (c ofCluster) Get(ctx context.Context, key string,
 	return resp, err
 }
 
-func (l *Listing) statusOf(k Key, value []byte) (Status, error) {
-	if k.Lost.Exists == k.Now.Exists {
-		if !k.Now.Exists {
-			return Same, nil
-		}
-		if k.Lost.Value.Len() == len(value) {
-			v, err := k.Lost.Value.Bytes()
-			if err != nil {
-				return NotCompared, fmt.Errorf("key %.80q: %w", k.Key, err)
-			}
-			if bytes.Equal(v, value) {
-				return Same, nil
-			}
-		}
+func (l *Listing) statusOf(k Key) Status {
+	switch {
+	case k.Now.isSame:
+		return Same
+	case l.writtenSinceFork(k):
+		return Superseded
 	}
-	if l.writtenSinceFork(k) {
-		return Superseded, nil
-	}
-	return Lost, nil
+	return Lost
 }
 
 // writtenSinceFork says whether the other history has written a key since the fork. If that is
 // uncertain, it says yes.
 func (l *Listing) writtenSinceFork(k Key) bool {
 	switch {
-	case k.First > l.HighRevision && k.AtFork.Known:
-		return k.Now.Mod != k.AtFork.Mod // 0: no such key
-	case !k.Now.Exists:
-		return k.Lost.Create <= l.HighRevision // else the survivor never had what was lost
+	case !k.Now.Exists: // it may have deleted the key, if it ever had it
+		return k.AtFork.Exists || k.Lost.Create <= l.HighRevision
 	case k.Now.Mod <= l.LowRevision:
 		return false
 	case k.Now.Mod > l.HighRevision:
@@ -155,10 +183,7 @@ func (l *Listing) findDeleted(ctx context.Context, c clientv3.KV) error {
 	if !l.compactedBeyondFork() {
 		return nil
 	}
-	listed := map[string]bool{}
-	for _, k := range l.Keys {
-		listed[string(k.Key)] = true
-	}
+	listed := len(l.Keys)
 	var found []Change
 	for from := "\x00"; ; {
 		resp, err := c.Get(ctx, from, clientv3.WithFromKey(), clientv3.WithKeysOnly(),
@@ -168,8 +193,7 @@ func (l *Listing) findDeleted(ctx context.Context, c clientv3.KV) error {
 		}
 		for _, kv := range resp.Kvs {
 			from = string(kv.Key) + "\x00"
-			if kv.ModRevision > l.HighRevision || listed[string(kv.Key)] ||
-				len(l.d.byKey[string(kv.Key)]) > 0 {
+			if kv.ModRevision > l.HighRevision || len(l.d.byKey[string(kv.Key)]) > 0 {
 				continue
 			}
 			ch := Change{Key: kv.Key, Delete: true, MayPredateFork: kv.ModRevision > l.LowRevision}
@@ -182,65 +206,5 @@ func (l *Listing) findDeleted(ctx context.Context, c clientv3.KV) error {
 		}
 	}
 	l.Changes = append(found, l.Changes...)
-	return nil
-}
-
-// narrowFork asks the survivor's history, as far as it is not compacted, for the revisions that may
-// predate the fork. A revision that the survivor lacks is beyond the fork, and so are all later
-// ones. A revision that it has proves less, because both sides may have written the same.
-func (l *Listing) narrowFork(ctx context.Context, c clientv3.KV) error {
-	isExact := l.LowRevision == l.HighRevision
-	if err := l.narrowByBumps(ctx, c); err != nil || isExact {
-		return err
-	}
-	var puts []Change
-	for _, ch := range l.Changes {
-		if ch.MayPredateFork && !ch.Delete && ch.Revision <= l.HighRevision {
-			puts = append(puts, ch)
-		}
-	}
-	from, to := 0, len(puts) // the first that is not shared lies between
-	for from < to {
-		i := (from + to) / 2
-		shared, err := l.shares(ctx, c, puts[i])
-		if etcdapi.Says(err, rpctypes.ErrCompacted) {
-			from = i + 1 // it proves nothing, but a later one still can
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		if shared {
-			from = i + 1
-		} else {
-			to = i
-			l.HighRevision = puts[i].Revision - 1
-		}
-	}
-	all := map[string]bool{} // keys with a change that is surely beyond the fork
-	for i := range l.Changes {
-		ch := &l.Changes[i]
-		ch.MayPredateFork = ch.Revision <= l.HighRevision && (ch.Revision > 0 || ch.MayPredateFork)
-		all[string(ch.Key)] = all[string(ch.Key)] || !ch.MayPredateFork
-	}
-	for i := range l.Keys {
-		l.Keys[i].MayPredateFork = !all[string(l.Keys[i].Key)]
-	}
-	return nil
-}
-
-// shares says whether the other history has made this very revision.
-func (l *Listing) shares(ctx context.Context, c clientv3.KV, ch Change) (bool, error) {
-	resp, err := c.Get(ctx, string(ch.Key), clientv3.WithRev(ch.Revision))
-	if etcdapi.Says(err, rpctypes.ErrFutureRev) {
-		return false, nil // it has not got that far
-	}
-	if err != nil {
-		return false, fmt.Errorf("key %.80q at revision %d: %w", ch.Key, ch.Revision, err)
-	}
-	if len(resp.Kvs) != 1 || resp.Kvs[0].ModRevision != ch.Revision {
-		return false, nil
-	}
-	v, err := ch.Value.Bytes()
-	return bytes.Equal(v, resp.Kvs[0].Value), err
+	return readKeys(ctx, c, l.Keys[listed:])
 }

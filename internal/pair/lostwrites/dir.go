@@ -1,6 +1,7 @@
 package lostwrites
 
 import (
+	"bytes"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -32,11 +33,12 @@ type dir struct {
 	applied        uint64 // consistent_index
 	newest         int64  // the revision that was current then
 	voters         map[uint64]bool
-	token          failover.Token
-	replayedBy     map[int64]uint64 // the entry behind applied that made a revision (see replay)
-	firstUndecoded uint64           // the first entry that replay did not understand, 0: none
-	bumps          bump.History     // of this directory's own history
-	bumpsErr       error            // why they are not known
+	token          failover.Token      // the last one
+	tokenAt        walsurgery.Position // its entry; zero if the log no longer has that
+	replayedBy     map[int64]uint64    // the entry behind applied that made a revision (see replay)
+	firstUndecoded uint64              // the first entry that replay did not understand, 0: none
+	bumps          bump.History        // of this directory's own history
+	bumpsErr       error               // why they are not known
 
 	// The rest is as of the end of the log.
 	db        *member.DBFile
@@ -107,8 +109,9 @@ func openDir(path, copyDir string) (d *dir, err error) {
 		return d, fmt.Errorf("consistent_index %d is beyond the end of the log, %s: %w", d.applied,
 			d.summary.Last, member.ErrInconsistent)
 	}
-	if bytes := d.unapplied(); bytes > 0 {
-		if err := d.replay(copyDir, bytes); err != nil {
+	d.findToken()
+	if length := d.unapplied(); length > 0 {
+		if err := d.replay(copyDir, length); err != nil {
 			return d, fmt.Errorf("apply its log after entry %d to a copy of its database: %w",
 				d.applied, err)
 		}
@@ -183,6 +186,25 @@ func (d *dir) readDatabase() error {
 		}
 		return false, nil
 	})
+}
+
+// findToken finds the log's last write of the pair token.
+func (d *dir) findToken() {
+	for e := range d.log.Entries() {
+		if !bytes.Contains(e.Data, []byte(pairtoken.Key)) {
+			continue
+		}
+		r, err := member.DecodeRequest(e.Data)
+		if err != nil {
+			continue // it is listed as an event
+		}
+		for _, p := range writesOf(r).puts {
+			if t, _, err := pairtoken.Decode(p.Value); err == nil && string(p.Key) == pairtoken.Key {
+				d.token = t
+				d.tokenAt = walsurgery.Position{Index: e.Index, Term: e.Term}
+			}
+		}
+	}
 }
 
 // number reads a number at the beginning of a value of n bytes.

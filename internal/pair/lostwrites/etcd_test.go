@@ -177,7 +177,8 @@ func TestExactly(t *testing.T) {
 				}
 				p := startPair(t, minor, flags...)
 				before(p, p.Client("a"))
-				p.split()
+				p.token(1)
+				rec := p.splitByClaims()
 				db := filepath.Join(p.Site("a").DataDir, "member", "snap", "db")
 				old, err := os.ReadFile(db)
 				p.Must(err)
@@ -200,8 +201,8 @@ func TestExactly(t *testing.T) {
 					p.Must(os.WriteFile(db, old, 0o600))
 				}
 
-				for name, s := range map[string]Sources{"fork": p.atFork(),
-					"against": {Against: p.Site("b").DataDir}} {
+				for name, s := range map[string]Sources{"record": {Record: &rec},
+					"against": p.against()} {
 					l := p.open(s)
 					same(t, listed(t, l), want)
 					if l.LowRevision != fork || l.HighRevision != fork || !l.Alone {
@@ -209,10 +210,10 @@ func TestExactly(t *testing.T) {
 							l.LowRevision, l.HighRevision, fork, l.Alone)
 					}
 					if mode == "applied" && l.Applied < l.Last.Index-1 || mode == "logged" &&
-						l.Applied >= l.Fork.Index || mode == "between" &&
-						(l.Applied < l.Fork.Index || l.Applied >= l.Last.Index) {
+						l.Applied >= l.Fork.High || mode == "between" &&
+						(l.Applied < l.Fork.High || l.Applied >= l.Last.Index) {
 						t.Errorf("%s: applied %d, fork %d, last %s: not what this was to show",
-							name, l.Applied, l.Fork.Index, l.Last)
+							name, l.Applied, l.Fork.High, l.Last)
 					}
 					for _, c := range l.Changes {
 						// Two entries revoke the same lease: the log does not show which one
@@ -264,8 +265,8 @@ func survivor(p *pair, wanted map[string]string) {
 	p.Must(err)
 	mine := keysOf(p, cb)
 
-	unseen := p.open(p.atFork()) // without Compare
-	l := p.open(p.atFork())
+	unseen := p.open(p.against()) // without Compare
+	l := p.open(p.against())
 	p.Must(l.Compare(ctx, cb))
 	for _, k := range l.Keys {
 		want := Lost
@@ -370,7 +371,8 @@ func TestNothingLost(t *testing.T) {
 	p.fork = p.operate("b", 1<<32)
 	for _, s := range []Sources{p.atFork(), {Against: p.Site("b").DataDir}} {
 		l := p.open(s)
-		if len(l.Changes) > 0 || len(l.Keys) > 0 || len(l.Events) > 0 {
+		isLost := func(c Change) bool { return !c.MayPredateFork }
+		if slices.ContainsFunc(l.Changes, isLost) || s.At == nil && len(l.Changes)+len(l.Events) > 0 {
 			t.Errorf("%+v: %+v, %+v", s, l.Changes, l.Events)
 		}
 	}
@@ -423,7 +425,7 @@ func TestStorm(t *testing.T) {
 		for range writers {
 			<-done
 		}
-		l := p.open(p.atFork())
+		l := p.open(p.against())
 		seen := map[string]bool{}
 		possibly := 0
 		for _, c := range l.Changes {

@@ -14,12 +14,13 @@ import (
 // listEvents lists the entries beyond the fork that change no key by themselves, from the WAL.
 func (l *Listing) listEvents() error {
 	d := l.d
-	if first := d.summary.First.Index; first > l.Fork.Index {
+	l.Events = nil
+	if first := d.summary.First.Index; first > l.Fork.Low {
 		l.note("the WAL no longer has the entries %d to %d: leases, users, alarms and members that "+
-			"changed there are not listed", l.Fork.Index, first-1)
+			"changed there are not listed", l.Fork.Low, first-1)
 	}
-	for e := range d.log.From(l.Fork.Index) {
-		ev := Event{Index: e.Index, Term: e.Term}
+	for e := range d.log.From(l.Fork.Low) {
+		ev := Event{Index: e.Index, Term: e.Term, MayPredateFork: e.Index < l.Fork.High}
 		if e.Index > l.Committed {
 			ev.Certainty = Possibly
 		}
@@ -37,8 +38,8 @@ func (l *Listing) listEvents() error {
 				ev.Kind, ev.Detail = event(r)
 			}
 		default:
-			if e.Data == nil && e.Err != nil {
-				return e.Err
+			if err := unreadable(e); err != nil {
+				return err
 			}
 			ev.Kind = "unknown"
 			ev.Detail = fmt.Sprint(e.Err)

@@ -2,30 +2,24 @@ package lostwrites
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
-	"math"
+	"iter"
 	"path/filepath"
 
 	"twok/arbiter"
-	"twok/internal/pair/failover"
-	"twok/internal/pair/member"
-	pairtoken "twok/internal/pair/token"
 	"twok/walsurgery"
 )
 
-// Fork is where two histories part.
+// Fork bounds the first entry of the directory's log that the other history does not have.
 type Fork struct {
-	// Index is the first entry of the set-aside directory's log that the other history does not
-	// have.
-	Index uint64
+	// The other history has each entry below Low, and none from High on.
+	Low, High uint64
 	// Other is the first entry of the other history that this one does not have, as far as it is
 	// known.
 	Other walsurgery.Position
-	// Source says in words where that comes from.
+	// Source says in words where the evidence comes from.
 	Source string
-	// Exact: nothing below Index differs. Otherwise entries right below it, never acknowledged
-	// before the fork, may differ too.
-	Exact bool
 }
 
 // Sources say where the fork lies. Exactly one of Record, At and Against is set.
@@ -39,105 +33,46 @@ type Sources struct {
 }
 
 func (d *dir) fork(s Sources) (Fork, error) {
-	f, err := d.forkOfSource(s)
-	if own := d.firstTermAlone(); err == nil && own < f.Index {
-		f.Index = own
-		f.Exact = false
-		f.Source = "this member's first election after it was left alone"
-	}
-	return f, err
-}
-
-// firstTermAlone is the first entry that the member wrote in a term of its own, if it has had no
-// other member since. Otherwise it is MaxUint64. No source shows that for --force-new-cluster,
-// which leaves nothing in the record, and after which two members can lead in one term.
-func (d *dir) firstTermAlone() uint64 {
-	if !d.alone() {
-		return math.MaxUint64
-	}
-	var last walsurgery.Entry
-	for e := range d.log.Changes() {
-		last = e
-	}
-	if last.Index == 0 { // it was alone before its log begins
-		return max(d.summary.First.Index, 2) - 1
-	}
-	if last.Kind == walsurgery.KindConfChange && last.Change.Type == walsurgery.RemoveNode {
-		for i := last.Index + 1; i <= d.summary.Last.Index; i++ {
-			if term, _ := d.log.Term(i); term > last.Term {
-				return i
-			}
-		}
-	}
-	return math.MaxUint64
-}
-
-func (d *dir) forkOfSource(s Sources) (Fork, error) {
 	switch {
 	case s.Record != nil:
 		return d.forkOfRecord(*s.Record)
 	case s.At != nil:
-		return d.forkAt(*s.At, "--fork")
+		return d.forkAt(*s.At)
 	case s.Against != "":
 		return d.forkAgainst(s.Against)
 	}
 	return Fork{}, fmt.Errorf("no source: %w", ErrForkUnknown)
 }
 
-// forkAt takes the first entry of the other history's append. Its term is one that nobody else uses
-// (P8, P18), so an entry of that very term here means that the histories are one.
-func (d *dir) forkAt(p walsurgery.Position, source string) (Fork, error) {
+// anywhere is the fork without any evidence.
+func (d *dir) anywhere(source string) Fork {
+	return Fork{Low: 1, High: d.summary.Last.Index + 1, Source: source}
+}
+
+// forkAt takes the first entry of the other history's append. That says nothing of the entries
+// before it, of which any number may differ.
+func (d *dir) forkAt(p walsurgery.Position) (Fork, error) {
 	if p.Index == 0 || p.Term == 0 {
 		return Fork{}, fmt.Errorf("fork %s: %w", p, ErrForkUnknown)
 	}
 	if t, ok := d.log.Term(p.Index); ok && t == p.Term {
 		return Fork{}, fmt.Errorf("fork %s: %w", p, ErrSameHistory)
 	}
-	return Fork{Index: min(p.Index, d.firstOwnAppend()), Other: p, Source: source}, nil
+	f := d.anywhere("--fork")
+	f.Other = p
+	if !d.mayCountAnew(p.Index) {
+		f.High = min(f.High, p.Index)
+	}
+	return f, nil
 }
 
-// firstOwnAppend is the first entry of this member's own appends (P8) since the pair was last
-// whole, as the token says, or MaxUint64. The other side lacks that entry unless it was
-// rejoining, because otherwise the pair would have been whole again. An append begins its term with
-// a change of the members; an elected leader begins its term with an empty entry.
-func (d *dir) firstOwnAppend() uint64 {
-	since := uint64(0)
-	if d.token.Present {
-		for e := range d.log.From(0) {
-			if e.Kind == walsurgery.KindNormal && writesToken(e.Data, d.token) {
-				since = e.Index
-			}
-		}
-	}
-	for e := range d.log.Changes() {
-		if e.Index <= since || e.Kind != walsurgery.KindConfChange {
-			continue
-		}
-		if before, ok := d.log.Term(e.Index - 1); ok && before < e.Term {
-			return e.Index
-		}
-	}
-	return math.MaxUint64
-}
+// mayCountAnew says whether a claim that forks at this index was made with a log that ends before
+// this directory's token. That is a rolled-back disk, or a restored snapshot. The latter has the
+// writes of entries that its log lacks, so its indexes prove nothing.
+func (d *dir) mayCountAnew(fork uint64) bool { return fork <= d.tokenAt.Index }
 
-func writesToken(data []byte, tok failover.Token) bool {
-	if !bytes.Contains(data, []byte(pairtoken.Key)) {
-		return false
-	}
-	r, err := member.DecodeRequest(data)
-	if err != nil {
-		return false
-	}
-	for _, p := range writesOf(r).puts {
-		if string(p.Key) == pairtoken.Key {
-			t, _, err := pairtoken.Decode(p.Value)
-			return err == nil && t.RecordID == tok.RecordID && t.Generation == tok.Generation
-		}
-	}
-	return false
-}
-
-// forkAgainst compares the terms of two logs: equal index and term is equal history up to there.
+// forkAgainst compares two logs entry by entry. Terms are not enough, because two members that
+// are alone can lead in the same term.
 func (d *dir) forkAgainst(path string) (Fork, error) {
 	other, err := memberDir(path)
 	if err != nil {
@@ -153,22 +88,46 @@ func (d *dir) forkAgainst(path string) (Fork, error) {
 		return Fork{}, fmt.Errorf("%s belongs to cluster %x, the directory to %x: %w", path,
 			sum.ClusterID, d.summary.ClusterID, ErrOtherCluster)
 	}
-	last := min(sum.Last.Index, d.summary.Last.Index)
-	for i := last; i > 0; i-- {
-		mine, ok1 := d.log.Term(i)
-		theirs, ok2 := log.Term(i)
-		if !ok1 || !ok2 {
-			return Fork{}, fmt.Errorf("the logs have no entry in common: this one begins at %s, "+
-				"the other at %s: %w", d.summary.First, sum.First, ErrForkUnknown)
+	f := d.anywhere("the log in " + other)
+	f.Low = max(sum.First.Index, d.summary.First.Index)
+	next, stop := iter.Pull(log.From(f.Low))
+	defer stop()
+	sharesRequest := false // a request has an ID, so no other history has it by chance
+	for mine := range d.log.From(f.Low) {
+		theirs, ok := next()
+		if !ok {
+			break
 		}
-		if mine != theirs {
-			continue
+		if err := cmp.Or(unreadable(mine), unreadable(theirs)); err != nil {
+			return Fork{}, err
 		}
-		f := Fork{Index: i + 1, Exact: true, Source: "the log in " + other}
-		if t, ok := log.Term(i + 1); ok {
-			f.Other = walsurgery.Position{Index: i + 1, Term: t}
+		if !sameEntry(mine, theirs) {
+			f.Other = walsurgery.Position{Index: theirs.Index, Term: theirs.Term}
+			break
 		}
-		return f, nil
+		sharesRequest = sharesRequest || len(mine.Data) > 0
+		f.Low++
 	}
-	return Fork{}, fmt.Errorf("the logs have no entry in common: %w", ErrForkUnknown)
+	if !sharesRequest {
+		return Fork{}, fmt.Errorf("the logs have no request in common: this one begins at %s, "+
+			"the other at %s: %w", d.summary.First, sum.First, ErrForkUnknown)
+	}
+	// Beyond its commit index, the other member may yet get this directory's entries.
+	if f.Low <= sum.Commit {
+		f.High = f.Low
+	}
+	return f, nil
+}
+
+// unreadable says why an entry could not be read. One that is only not understood has its data.
+func unreadable(e walsurgery.Entry) error {
+	if e.Data != nil {
+		return nil
+	}
+	return e.Err
+}
+
+func sameEntry(a, b walsurgery.Entry) bool {
+	return a.Term == b.Term && a.Kind == b.Kind && bytes.Equal(a.Data, b.Data) &&
+		a.Change.Type == b.Change.Type && a.Change.NodeID == b.Change.NodeID
 }

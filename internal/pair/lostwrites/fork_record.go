@@ -2,7 +2,6 @@ package lostwrites
 
 import (
 	"fmt"
-	"math"
 	"slices"
 
 	"twok/arbiter"
@@ -10,99 +9,97 @@ import (
 	"twok/walsurgery"
 )
 
-// forkOfRecord takes the first fork of all claims that this directory's history does not have. A
-// claim is of its own history if its log holds the claim's first entry; where the log no longer
-// reaches back, if its token is as young, or if it names this member.
-//
-// The other side's log may end behind the fork of a claim of this side's own that it never saw:
-// with entries that never were committed. So the own claims that it may lack count too, unless the
-// end of the other log, as the record has it, shows that this one holds it.
+// forkOfRecord bounds the fork by the claims that have made the other history.
 func (d *dir) forkOfRecord(rec arbiter.Record) (Fork, error) {
-	if rec.ClusterID != d.summary.ClusterID {
+	self := d.summary.MemberID
+	switch {
+	case rec.ClusterID != d.summary.ClusterID:
 		return Fork{}, fmt.Errorf("the record belongs to cluster %016x, the directory to %016x: %w",
 			rec.ClusterID, d.summary.ClusterID, ErrOtherCluster)
-	}
-	if d.token.Present && d.token.RecordID != rec.ID {
-		own := min(d.firstOwnAppend(), d.firstTermAlone())
-		if own != math.MaxUint64 && failover.Supersedes(&rec, d.token, d.summary.MemberID) {
-			return Fork{Index: own, Source: "this member's takeover, before the record was replaced"}, nil
-		}
+	case d.token.Present && d.token.RecordID != rec.ID && !failover.Supersedes(&rec, d.token, self):
 		return Fork{}, fmt.Errorf("the record is %s, the directory is bound to %s: %w", rec.ID,
 			d.token.RecordID, ErrOtherCluster)
+	case failover.Ordered(rec, rec.Survivor.ID):
+		return Fork{}, fmt.Errorf("the record does not have the fork of generation %d yet, "+
+			"because the member that it names has not claimed: %w", rec.Generation, ErrForkUnknown)
 	}
-	var first arbiter.HistoryEntry
-	own := uint64(math.MaxUint64)
-	n := rec.HistoryCount()
-	for i, h := range rec.History[:n] {
-		switch {
-		case h.Fork.Index == 0 && i < n-1:
-			// An order. Nobody carried it out, or its member did so under the new ID of the next
-			// entry.
-		case h.Fork.Index == 0 && h.Last > d.token.Generation:
-			return Fork{}, fmt.Errorf("the record does not have the fork of generation %d yet, "+
-				"because the member that it names has not claimed: %w", h.First, ErrForkUnknown)
-		case d.owns(h) && !d.isRival(h, rec.History[i+1:n]):
-			if h.Last > d.token.Generation {
-				own = min(own, h.Fork.Index)
-			}
-		case first.First == 0 || h.Fork.Index < first.Fork.Index:
-			first = h
-		}
-	}
-	if first.First == 0 {
+	claims := d.overridingClaims(rec)
+	if len(claims) == 0 {
 		return Fork{}, fmt.Errorf("no claim of the record overrides this directory: %w",
 			ErrSameHistory)
 	}
-	if n == arbiter.HistoryLen && d.token.Generation+1 < rec.History[0].First &&
-		!d.owns(rec.History[0]) {
-		return Fork{}, fmt.Errorf("the record no longer has the claims before generation %d: %w",
-			rec.History[0].First, ErrForkUnknown)
+	oldest := claims[len(claims)-1]
+	f := d.anywhere(fmt.Sprintf("the record's history, generation %d", oldest.First))
+	f.Other = walsurgery.Position(oldest.Fork)
+	if slices.ContainsFunc(claims, func(h claim) bool { return d.mayCountAnew(h.Fork.Index) }) {
+		return f, nil
 	}
-	return d.forkOfClaim(rec, first, own), nil
-}
-
-// forkOfClaim corrects the fork of the first claim that this history lacks by what is known of the
-// other log's end. own is the first of this side's claims since the pair was last whole.
-func (d *dir) forkOfClaim(rec arbiter.Record, first arbiter.HistoryEntry, own uint64) Fork {
-	// end is the other log's last entry at the newest claim. If this log has that entry too, both
-	// logs are identical up to it (Raft, log matching).
-	end := walsurgery.Position(rec.ClaimEnd)
-	term, hasEnd := d.log.Term(end.Index)
-	sharesEnd := hasEnd && term == end.Term
-	newest, _ := rec.Newest()
-	endIsOfNewest := newest.Last == rec.Generation && end.Index+1 == newest.Fork.Index
-	// A claim from before the token was overridden or taken back, unless the store has forgotten a
-	// generation. The other log may then end in that claim's term, which this history has used too.
-	isSettled := first.Last <= d.token.Generation && first.Fork.Term != end.Term
-	if isSettled && endIsOfNewest && sharesEnd && newest.Forced && !d.owns(newest) {
-		first = newest
-	}
-	own = min(own, d.removalOf(first.Survivor))
-	f := Fork{Index: min(first.Fork.Index, own), Other: walsurgery.Position(first.Fork),
-		Source: fmt.Sprintf("the record's history, generation %d", first.First)}
-	if newest != first || !endIsOfNewest {
-		return f
-	}
-	withoutLog := min(f.Index, d.firstClaimAbove(end, rec.History[:rec.HistoryCount()]))
-	switch {
-	case sharesEnd:
-		f.Index = first.Fork.Index
-		f.Exact = true
-	case hasEnd:
-		f.Index = d.firstDifferent(end)
-		before, ok := d.log.Term(f.Index - 1)
-		f.Exact = ok && before == end.Term // one leader wrote both (Raft, log matching)
-		if !ok || before > end.Term {      // the log begins above the fork
-			f.Index = min(f.Index, withoutLog)
+	for _, h := range claims {
+		if h.forkHolds && d.lacks(h) {
+			f.High = min(f.High, h.Fork.Index)
 		}
-	default:
-		f.Index = withoutLog
+		f.High = min(f.High, d.removalOf(h.Survivor))
 	}
-	return f
+	end := rec.ClaimEnd
+	if last := d.lastOfTokenTerm(rec); last > 0 && end.Term == d.token.Term {
+		if last < end.Index {
+			f.High = min(f.High, last+1)
+		}
+		f.Low = min(last+1, end.Index+1, f.High, d.lowestIfRolledBack(rec))
+	}
+	return f, nil
 }
 
-// removalOf is the entry that removes a member, or MaxUint64. A member that still claims under that
-// ID lacks the entry (P18), as after its disk was rolled back.
+// claim is an entry of the record's history.
+type claim struct {
+	arbiter.HistoryEntry
+	// forkHolds: Fork is that of the entry's last claim. A run of claims keeps its first fork,
+	// although that claim may never have been appended, or may have been given back (P13, P21).
+	forkHolds bool
+}
+
+func isOneClaim(h arbiter.HistoryEntry) bool {
+	return h.Last == h.First || h.Forced && h.Last == h.First+1 // an order counts as a generation
+}
+
+// overridingClaims returns, newest first, the claims from which the other history descends and
+// which are newer than this directory. A claim continues the history of the one before it, unless
+// it is forced (P4, P18). Of the claims before one by a voter of this directory, the directory may
+// know the outcome.
+func (d *dir) overridingClaims(rec arbiter.Record) (claims []claim) {
+	for _, entry := range slices.Backward(rec.History[:rec.HistoryCount()]) {
+		if entry.Fork.Index == 0 {
+			continue // an order that nobody has carried out
+		}
+		h := claim{entry, isOneClaim(entry)}
+		if rec.Forced && h.Last == rec.Generation {
+			h.Fork = rec.Fork
+			h.forkHolds = true
+		}
+		if h.Last <= d.token.Generation || h.Survivor == d.summary.MemberID && !d.lacks(h) {
+			break
+		}
+		claims = append(claims, h)
+		if h.Forced || d.voters[h.Survivor] {
+			break
+		}
+	}
+	return claims
+}
+
+// lacks says whether this log certainly has nothing of the claimer's from the fork on. Either it
+// never reached the claim's term, or the append has removed its member. A drain appends nothing,
+// and stays in the term of the entry before its fork (P19).
+func (d *dir) lacks(h claim) bool {
+	before, _ := d.log.Term(h.Fork.Index - 1)
+	appended := before != h.Fork.Term && !failover.IsDrain(h.HistoryEntry)
+	self := d.summary.MemberID
+	removed := appended && h.Survivor != self && slices.Contains(d.token.Members[:], self)
+	return removed || d.summary.Last.Term < h.Fork.Term
+}
+
+// removalOf is the entry that removes a member, or the one after the log's end. A member that
+// claims under that ID lacks the entry (P5, P18).
 func (d *dir) removalOf(id uint64) uint64 {
 	for e := range d.log.Changes() {
 		if e.Kind == walsurgery.KindConfChange && e.Change.Type == walsurgery.RemoveNode &&
@@ -110,52 +107,51 @@ func (d *dir) removalOf(id uint64) uint64 {
 			return e.Index
 		}
 	}
-	return math.MaxUint64
+	return d.summary.Last.Index + 1
 }
 
-// firstClaimAbove is the lowest fork of the claims that the other log lacks because it ends in a
-// lower term, or MaxUint64. A claim with a term above the token's does not count: it is either
-// newer than the token, or it never became part of this history (P16, P18).
-func (d *dir) firstClaimAbove(end walsurgery.Position, history []arbiter.HistoryEntry) uint64 {
-	lowest := uint64(math.MaxUint64)
-	for _, h := range history {
-		if end.Term < h.Fork.Term && h.Fork.Term <= d.token.Term {
+// lastOfTokenTerm is this history's last entry in the term of its token, or 0 if that is unknown.
+// Where the WAL was purged, it is the entry before this member's own claim of the next term.
+func (d *dir) lastOfTokenTerm(rec arbiter.Record) uint64 {
+	if d.token.RecordID != rec.ID {
+		return 0
+	}
+	if d.tokenAt.Term == d.token.Term {
+		last := d.tokenAt.Index
+		for t := d.token.Term; t == d.token.Term; t, _ = d.log.Term(last) {
+			last++
+		}
+		return last - 1
+	}
+	for _, h := range rec.History {
+		follows := h.First == d.token.Generation+1 && h.Fork.Term == d.token.Term+1
+		if follows && isOneClaim(h) && h.Survivor == d.summary.MemberID && d.summary.First.Index > 1 {
+			return h.Fork.Index - 1
+		}
+	}
+	return 0
+}
+
+// lowestIfRolledBack is where the newest claimer's log may leave this one although it ends in the
+// token's term. A member that was alone once can be rolled back to that time, elect itself in a
+// term that the pair has used too, and be forced. It then has the log up to that earlier claim.
+func (d *dir) lowestIfRolledBack(rec arbiter.Record) uint64 {
+	lowest := rec.Fork.Index
+	if !rec.Forced {
+		return lowest
+	}
+	inLine := true // no forced claim lies between the entry and the newest one
+	for _, h := range slices.Backward(rec.History[:rec.HistoryCount()]) {
+		if h.Last == rec.Generation && isOneClaim(h) || h.Fork.Index == 0 {
+			continue
+		}
+		if h.Survivor == rec.Survivor.ID {
+			if !inLine || h.Last > d.token.Generation || h.Forced && !isOneClaim(h) {
+				return 1
+			}
 			lowest = min(lowest, h.Fork.Index)
 		}
+		inLine = inLine && !h.Forced
 	}
 	return lowest
-}
-
-func (d *dir) owns(h arbiter.HistoryEntry) bool {
-	if t, ok := d.log.Term(h.Fork.Index); ok {
-		return t == h.Fork.Term
-	}
-	if h.Fork.Index > d.summary.Last.Index {
-		return false
-	}
-	return d.token.Present && h.Last <= d.token.Generation || h.Survivor == d.summary.MemberID
-}
-
-// isRival says whether the other member has made this claim while this one led alone, as after a
-// store has forgotten a claim. Both histories may then have the same terms.
-func (d *dir) isRival(h arbiter.HistoryEntry, later []arbiter.HistoryEntry) bool {
-	isOwn := func(h arbiter.HistoryEntry) bool { return h.Survivor == d.summary.MemberID }
-	sinceToken := d.token.Present && h.Last > d.token.Generation
-	unforced := sinceToken && !h.Forced && !isOwn(h)
-	return unforced && !slices.ContainsFunc(later, isOwn) && d.alone()
-}
-
-// firstDifferent finds the first entry that the other log surely lacks. The other log ends at end,
-// where this log has another term. The result is the first entry with a term above end.Term or, if
-// this log's term is the lower one, the entry at end itself.
-func (d *dir) firstDifferent(end walsurgery.Position) uint64 {
-	at := end.Index
-	for at > d.summary.First.Index {
-		t, ok := d.log.Term(at - 1)
-		if !ok || t <= end.Term {
-			break
-		}
-		at--
-	}
-	return at
 }

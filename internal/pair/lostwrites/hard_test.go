@@ -63,7 +63,7 @@ func TestCarriedOutLater(t *testing.T) {
 			p.Must(err)
 			want, _ := p.watch(c, start.Header.Revision)
 			p.kill("a")
-			same(t, listed(t, p.open(p.atFork())), want)
+			same(t, listed(t, p.open(p.against())), want)
 			t.Logf("%s: %d changes", when, len(want))
 			p.lead("a")
 			p.flush(c)
@@ -122,7 +122,7 @@ func TestCompacted(t *testing.T) {
 		p.Must(err)
 		p.flush(c)
 		p.kill("a")
-		l := p.open(p.atFork())
+		l := p.open(p.against())
 		covers(t, l, want)
 		// 19 objects, and "after" twice: the first time at the revision of the compaction.
 		if len(l.Changes) != 21 || l.LowRevision != fork || l.HighRevision != fork ||
@@ -185,7 +185,7 @@ func TestTokenAfterTheFork(t *testing.T) {
 	want, _ := p.watch(c, first.Header.Revision)
 	p.flush(c)
 	p.kill("a")
-	same(t, listed(t, p.open(p.atFork())), want)
+	same(t, listed(t, p.open(p.against())), want)
 }
 
 // The log was purged beyond the fork, as after days alone: all since the fork is listed, what may
@@ -202,7 +202,9 @@ func TestPurged(t *testing.T) {
 			_, err := p.Client("a").Put(p.WaitContext(), fmt.Sprintf("shared/since/%d", i), "shared")
 			p.Must(err)
 		}
-		p.split()
+		p.token(1)
+		rec := p.splitByClaims()
+		byRecord := Sources{Record: &rec}
 		p.lead("a")
 		c := p.Client("a")
 		start, err := c.Get(p.WaitContext(), "x")
@@ -213,15 +215,13 @@ func TestPurged(t *testing.T) {
 			_, err := c.Put(p.WaitContext(), fmt.Sprintf("big/%d", i%10), fmt.Sprint(i, big))
 			p.Must(err)
 		}
-		p.token(2) // it does not bound the fork
 		p.flush(c)
 		p.kill("a")
 		purge(t, p.wal("a"))
-		checkPurgedClaim(t, p, start.Header.RaftTerm)
-		l := p.open(p.atFork())
-		if l.First.Index <= l.Fork.Index || l.LowRevision >= fork || l.LowRevision < fork-shared ||
+		l := p.open(byRecord)
+		if l.First.Index <= l.Fork.High || l.LowRevision >= fork || l.LowRevision < fork-shared ||
 			l.HighRevision <= fork {
-			t.Fatalf("first %s, fork %d at revision %d; revisions %d to %d", l.First, l.Fork.Index,
+			t.Fatalf("first %s, fork %d at revision %d; revisions %d to %d", l.First, l.Fork.High,
 				fork, l.LowRevision, l.HighRevision)
 		}
 		n := int64(0)
@@ -233,37 +233,32 @@ func TestPurged(t *testing.T) {
 				t.Errorf("revision %d: perhaps %t, high %d", ch.Revision, ch.MayPredateFork, l.HighRevision)
 			}
 		}
-		if n != 151 || int64(len(l.Changes)) != n+fork-l.LowRevision {
-			t.Errorf("%d of 151 changes are listed, %d in all", n, len(l.Changes))
+		if n != 150 || int64(len(l.Changes)) != n+fork-l.LowRevision {
+			t.Errorf("%d of 150 changes are listed, %d in all", n, len(l.Changes))
 		}
-		if notes := strings.Join(l.Notes, "\n"); !strings.Contains(notes, "may predate the fork") ||
-			!strings.Contains(notes, "no longer has the entries") {
+		if notes := strings.Join(l.Notes, "\n"); !strings.Contains(notes, "no longer has") {
 			t.Errorf("notes: %s", notes)
 		}
 		p.lead("b")
 		compare := func(l *Listing, by string) {
 			p.Must(l.Compare(p.WaitContext(), p.Client("b")))
 			for _, k := range l.Keys {
-				want := Lost
-				if strings.HasPrefix(string(k.Key), "shared/") {
-					want = Same
-				}
-				if k.Status != want {
-					t.Errorf("by %s: %q is %s, want %s", by, k.Key, k.Status, want)
+				if k.Status != Lost || k.MayPredateFork || !strings.HasPrefix(string(k.Key), "big/") {
+					t.Errorf("by %s: %q is %s, perhaps shared: %t", by, k.Key, k.Status, k.MayPredateFork)
 				}
 			}
 		}
 		compare(l, "the survivor's history")
-		l = p.open(p.atFork())
+		l = p.open(byRecord)
 		high := l.HighRevision
-		p.Must(l.narrowFork(p.WaitContext(), compactedAt{p.Client("b"), high - 1}))
+		p.Must(l.narrowByHistory(p.WaitContext(), compactedAt{p.Client("b"), high - 1}))
 		if l.HighRevision != high-2 {
 			t.Errorf("a survivor that has compacted to %d leaves the fork at %d", high-1, l.HighRevision)
 		}
 		p.kill("b")
 		p.force("b", 3)
 		p.lead("b")
-		compare(p.open(p.atFork()), "the survivor's bump")
+		compare(p.open(byRecord), "the survivor's bump")
 	})
 }
 
@@ -279,35 +274,6 @@ func (c compactedAt) Get(ctx context.Context, key string,
 		return nil, rpctypes.ErrCompacted
 	}
 	return c.KV.Get(ctx, key, opts...)
-}
-
-// checkPurgedClaim gives a record in which b was forced to claim after a's claim, which a's log no
-// longer has. The term at the end of b's log tells whether b has seen that claim. An earlier claim,
-// which never became part of either history, does not count.
-func checkPurgedClaim(t *testing.T, p *pair, claimTerm uint64) {
-	t.Helper()
-	st, err := walsurgery.ReadMetadata(p.wal("a"))
-	p.Must(err)
-	own := arbiter.Position{Index: p.fork.Index, Term: claimTerm}
-	forced := arbiter.Position{Index: own.Index + 6, Term: p.fork.Term}
-	rec := arbiter.Record{ID: recordID, ClusterID: st.ClusterID, Generation: 3}
-	rec.History[0] = arbiter.HistoryEntry{First: 1, Last: 1, Survivor: p.ids["b"],
-		Fork: arbiter.Position{Index: own.Index - 9, Term: 1 << 32}, Forced: true}
-	rec.History[1] = arbiter.HistoryEntry{First: 2, Last: 2, Survivor: p.ids["a"], Fork: own}
-	rec.History[2] = arbiter.HistoryEntry{First: 3, Last: 3, Survivor: p.ids["b"], Fork: forced,
-		Forced: true}
-	for term, want := range map[uint64]uint64{own.Term - 1: own.Index, own.Term: forced.Index} {
-		rec.ClaimEnd = arbiter.Position{Index: forced.Index - 1, Term: term}
-		if got := p.open(Sources{Record: &rec}).Fork; got.Index != want || got.Exact {
-			t.Errorf("b's log ends at %v: %+v, want an inexact fork at %d", rec.ClaimEnd, got, want)
-		}
-	}
-	// b's uncommitted entries reach into what a's log still has.
-	rec.ClaimEnd = arbiter.Position{Index: p.open(p.atFork()).First.Index + 2, Term: own.Term - 1}
-	rec.History[2].Fork.Index = rec.ClaimEnd.Index + 1
-	if got := p.open(Sources{Record: &rec}).Fork; got.Index != own.Index {
-		t.Errorf("b's log ends at %v: %+v, want the fork at %d", rec.ClaimEnd, got, own.Index)
-	}
 }
 
 // purge takes away what etcd would: the segments before the one that holds the newest snapshot.
@@ -428,7 +394,7 @@ func TestUsers(t *testing.T) {
 		p.kill("a")
 		check := func(what string) {
 			t.Helper()
-			l := p.open(p.atFork())
+			l := p.open(p.against())
 			if l.LowRevision != fork || l.HighRevision != fork {
 				t.Errorf("%s: fork at revisions %d to %d, want %d: %q", what, l.LowRevision,
 					l.HighRevision, fork, l.Notes)
@@ -484,13 +450,10 @@ func TestForkBelowTheOthersEnd(t *testing.T) {
 			wg.Wait()
 			cancel()
 		}
-		p.kill("b")
-		p.kill("a")
-		own := p.operate("a", 0)
-		other := p.operate("b", 3<<32)
-		p.fork = other
+		rec := p.splitByClaims()
+		own, other := rec.History[0].Fork, rec.Fork
 		if other.Index < own.Index+5 {
-			t.Fatalf("a's fork %s, b's %s: not what this was to show", own, other)
+			t.Fatalf("a's fork %v, b's %v: not what this was to show", own, other)
 		}
 		p.lead("a")
 		c := p.Client("a")
@@ -503,65 +466,25 @@ func TestForkBelowTheOthersEnd(t *testing.T) {
 		want, _ := p.watch(c, start.Header.Revision+1)
 		p.kill("a")
 
-		st, err := walsurgery.ReadMetadata(p.wal("a"))
-		p.Must(err)
-		rec := arbiter.Record{ID: recordID, ClusterID: st.ClusterID, Generation: 3,
-			ClaimEnd: arbiter.Position{Index: other.Index - 1, Term: 2}}
-		log, err := walsurgery.Inspect(nil, p.wal("b"))
-		p.Must(err)
-		rec.ClaimEnd.Term, _ = log.Term(other.Index - 1)
-		log.Close()
-		rec.History[0] = arbiter.HistoryEntry{First: 2, Last: 2, Survivor: p.ids["a"],
-			Fork: arbiter.Position(own)}
-		rec.History[1] = arbiter.HistoryEntry{First: 3, Last: 3, Survivor: p.ids["b"],
-			Fork: arbiter.Position(other), Forced: true}
-		ordered := rec // an operator's order, and the claim that carried it out
-		ordered.Generation = 4
-		ordered.History[1].Last = 4
-		later := rec // the claim's end was overwritten by a later claim
-		later.Generation, later.ClaimEnd = 4, arbiter.Position{Index: other.Index + 9,
-			Term: other.Term}
-		later.History[2] = arbiter.HistoryEntry{First: 4, Last: 4, Survivor: p.ids["b"],
-			Fork: arbiter.Position{Index: other.Index + 10, Term: other.Term + 1}}
-		check := func(name string, s Sources, exact bool) {
-			l := p.open(s)
-			if l.Fork.Index != own.Index || l.Fork.Exact != exact {
-				t.Errorf("%s: %+v, want the fork at %s, exact %t", name, l.Fork, own, exact)
+		// A later claim has overwritten the end of b's log in the record.
+		later := failover.NoteWhole(rec, p.ids["b"], 0xc, 0, failover.Stamp{})
+		later = failover.Claim(later, failover.Data{Member: 0xc, Term: other.Term,
+			Last: arbiter.Position{Index: other.Index + 9, Term: other.Term}}, "", failover.Stamp{})
+		for name, c := range map[string]struct {
+			Sources
+			low, high uint64
+		}{
+			"record":       {Sources{Record: &rec}, own.Index, own.Index},
+			"against":      {p.against(), own.Index, own.Index},
+			"later record": {Sources{Record: &later}, 1, own.Index},
+			"fork":         {p.atFork(), 1, other.Index},
+		} {
+			l := p.open(c.Sources)
+			if l.Fork.Low != c.low || l.Fork.High != c.high {
+				t.Errorf("%s: %+v, want the fork between %d and %d", name, l.Fork, c.low, c.high)
 			}
-			same(t, listed(t, l), want)
-		}
-		check("record", Sources{Record: &rec}, true)
-		check("order", Sources{Record: &ordered}, true)
-		check("later record", Sources{Record: &later}, false)
-		check("fork", p.atFork(), false)
-		check("against", Sources{Against: p.Site("b").DataDir}, true)
-		// The pair was whole again, and then b's disk was rolled back to before a's claim.
-		p.lead("a")
-		p.token(2)
-		want, _ = p.watch(p.Client("a"), start.Header.Revision+1)
-		p.flush(p.Client("a"))
-		p.kill("a")
-		check("rolled back, record", Sources{Record: &rec}, true)
-		check("rolled back, later record", Sources{Record: &later}, false)
-		check("rolled back, against", Sources{Against: p.Site("b").DataDir}, true)
-		long := later // b's uncommitted entries reach beyond that token
-		long.History[1].Fork.Index = last("a") + 1
-		long.History[2].Fork.Index = last("a") + 10
-		if got := p.open(Sources{Record: &long}).Fork; got.Index != own.Index {
-			t.Errorf("b's log is the longer one: %+v, want the fork at %s", got, own)
-		}
-		second := rec // an old claim that was overridden, and b is forced with the end of a's log
-		second.ClaimEnd = arbiter.Position{Index: last("a") - 3, Term: start.Header.RaftTerm}
-		second.History[0] = arbiter.HistoryEntry{First: 1, Last: 1, Survivor: p.ids["b"],
-			Fork: arbiter.Position{Index: own.Index - 5, Term: 99}}
-		second.History[1], second.History[2] = rec.History[0], rec.History[1]
-		second.History[2].Fork.Index = second.ClaimEnd.Index + 1
-		if got := p.open(Sources{Record: &second}).Fork; got.Other.Term != other.Term || got.Index < own.Index {
-			t.Errorf("a second incident: %+v, want the fork of %+v", got, second.History[2])
-		}
-		second.History[0].Fork.Term = second.ClaimEnd.Term // b's log may descend from that claim
-		if got := p.open(Sources{Record: &second}).Fork; got.Index != own.Index-5 {
-			t.Errorf("a forgotten generation: %+v, want the fork of %+v", got, second.History[0])
+			got := listed(t, l)
+			same(t, got[max(0, len(got)-len(want)):], want)
 		}
 		refuse := func(what string, is error, change func(*arbiter.Record)) {
 			t.Helper()
@@ -574,18 +497,14 @@ func TestForkBelowTheOthersEnd(t *testing.T) {
 		}
 		refuse("another cluster's record", ErrOtherCluster,
 			func(r *arbiter.Record) { r.ClusterID++ })
-		refuse("another record", ErrOtherCluster, func(r *arbiter.Record) { r.ID = "f" + r.ID[1:] })
-		refuse("only its own claims", ErrSameHistory,
-			func(r *arbiter.Record) { r.History[1] = arbiter.HistoryEntry{} })
-		refuse("a fork that the record does not know", ErrForkUnknown,
-			func(r *arbiter.Record) { r.History[1].Fork = arbiter.Position{} })
-		refuse("a history that has forgotten", ErrForkUnknown, func(r *arbiter.Record) {
-			for i := range r.History {
-				g := uint64(10 + i)
-				r.History[i] = arbiter.HistoryEntry{First: g, Last: g, Survivor: p.ids["b"],
-					Fork: arbiter.Position{Index: other.Index + uint64(i),
-						Term: other.Term + uint64(i)}}
-			}
+		refuse("another record", ErrOtherCluster, func(r *arbiter.Record) {
+			*r = failover.Create("other", r.ClusterID, failover.Stamp{})
+		})
+		refuse("only its own claims", ErrSameHistory, func(r *arbiter.Record) {
+			r.History[1] = arbiter.HistoryEntry{}
+		})
+		refuse("a fork that the record does not know", ErrForkUnknown, func(r *arbiter.Record) {
+			*r = failover.Force(*r, r.Survivor, "test", "", failover.Stamp{})
 		})
 		if _, err := Open(p.Site("a").DataDir, p.TempDir(), Sources{}); !errors.Is(err,
 			ErrForkUnknown) {
@@ -593,7 +512,6 @@ func TestForkBelowTheOthersEnd(t *testing.T) {
 		}
 		elsewhere := startPair(t, minor)
 		l := p.open(Sources{Record: &rec})
-		l.Keys, l.Compacted = nil, l.LowRevision+1 // only deleted keys are looked for
 		if err := l.Compare(p.WaitContext(), elsewhere.Client("a")); !errors.Is(err, ErrOtherCluster) {
 			t.Errorf("another pair's endpoints: %v", err)
 		}

@@ -39,10 +39,11 @@ type (
 		Keys     []keyJSON           `json:"keys,omitempty"`
 	}
 	forkJSON struct {
-		Index  uint64              `json:"index"`
-		Other  walsurgery.Position `json:"other"`
-		Source string              `json:"source"`
-		Exact  bool                `json:"exact"`
+		Index    uint64              `json:"index"` // the highest fork
+		LowIndex uint64              `json:"low_index"`
+		Other    walsurgery.Position `json:"other"`
+		Source   string              `json:"source"`
+		Exact    bool                `json:"exact"`
 		// The revision at the fork lies between them; equal where it is known.
 		LowRevision  int64 `json:"low_revision"`
 		HighRevision int64 `json:"high_revision"`
@@ -103,11 +104,12 @@ type (
 		TTL int64    `json:"ttl"` // seconds, 0: not known any more
 	}
 	eventJSON struct {
-		Index     uint64 `json:"index"`
-		Term      uint64 `json:"term"`
-		Kind      string `json:"kind"`
-		Detail    string `json:"detail"`
-		Certainty string `json:"certainty"`
+		Index          uint64 `json:"index"`
+		Term           uint64 `json:"term"`
+		Kind           string `json:"kind"`
+		Detail         string `json:"detail"`
+		Certainty      string `json:"certainty"`
+		MayPredateFork bool   `json:"may_predate_fork"`
 	}
 )
 
@@ -145,8 +147,8 @@ func stateToJSON(s State) (stateJSON, error) {
 func (l *Listing) WriteJSON(out io.Writer) error {
 	r := Report{Version: 1, Dir: l.Dir,
 		Member: ui.HexID(l.Member), Cluster: ui.HexID(l.Cluster),
-		Fork: forkJSON{Index: l.Fork.Index, Other: l.Fork.Other, Source: l.Fork.Source,
-			Exact:       l.Fork.Exact,
+		Fork: forkJSON{Index: l.Fork.High, LowIndex: l.Fork.Low, Other: l.Fork.Other,
+			Source: l.Fork.Source, Exact: l.Fork.Low == l.Fork.High,
 			LowRevision: l.LowRevision, HighRevision: l.HighRevision},
 		Applied: l.Applied, Commit: l.Committed, First: l.First, Last: l.Last, Alone: l.Alone,
 		Compact: l.Compacted,
@@ -163,7 +165,7 @@ func (l *Listing) WriteJSON(out io.Writer) error {
 	}
 	for _, e := range l.Events {
 		r.Events = append(r.Events, eventJSON{e.Index, e.Term, e.Kind, e.Detail,
-			e.Certainty.String()})
+			e.Certainty.String(), e.MayPredateFork})
 	}
 	head, err := json.MarshalIndent(r, "", "  ")
 	if err != nil {

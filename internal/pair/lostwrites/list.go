@@ -3,7 +3,6 @@ package lostwrites
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -23,7 +22,7 @@ type Listing struct {
 	Fork            Fork
 	// LowRevision and HighRevision bound the revision at the fork: what has a revision up to the
 	// low one predates it, what has one above the high one is beyond it. They are equal where the
-	// log shows it.
+	// evidence shows it.
 	LowRevision, HighRevision int64
 	// Applied is consistent_index, Committed up to where the member itself knew its log to be
 	// committed, Last its end.
@@ -44,7 +43,8 @@ type Listing struct {
 	// Notes say what could not be determined, and why.
 	Notes []string
 
-	d *dir
+	d      *dir
+	madeBy map[int64]uint64 // the entry that made a revision, where that is known
 }
 
 // Close closes the files; the values can no longer be read.
@@ -80,7 +80,7 @@ type Change struct {
 	Lease         int64
 	Old           State // before
 	Certainty     Certainty
-	// MayPredateFork: it may predate the fork.
+	// MayPredateFork: it lies between the lowest and the highest fork, so it may be shared.
 	MayPredateFork bool
 }
 
@@ -96,10 +96,9 @@ type State struct {
 type Key struct {
 	Key            []byte
 	Changes        int
-	AtFork         State // before the first of them
+	AtFork         State // before the first of them that is certainly lost, or else the first
 	Lost           State // after the last of them
-	First          int64 // revision of the first of them
-	Revision       int64 // of the last of them
+	Revision       int64 // revision of the last of them
 	Certainty      Certainty
 	MayPredateFork bool // all of them may predate the fork
 	// Presumed: no known change deleted it, but the database has nothing of it any more.
@@ -117,11 +116,12 @@ type Lease struct{ ID, TTL int64 }
 
 // Event is an entry beyond the fork that changes no key by itself.
 type Event struct {
-	Index     uint64
-	Term      uint64
-	Kind      string
-	Detail    string
-	Certainty Certainty
+	Index          uint64
+	Term           uint64
+	Kind           string
+	Detail         string
+	Certainty      Certainty
+	MayPredateFork bool
 }
 
 // Open reads a directory that was set aside, a data directory or a member directory, and lists what
@@ -136,9 +136,9 @@ func Open(path, copyDir string, s Sources) (*Listing, error) {
 	l := &Listing{Dir: d.path, Member: d.summary.MemberID, Cluster: d.summary.ClusterID,
 		Applied: d.applied, Committed: d.committed(),
 		First: d.summary.First, Last: d.summary.Last, Alone: d.alone(), Compacted: d.compacted, d: d}
-	l.Fork, err = d.fork(s)
+	fork, err := d.fork(s)
 	if err == nil {
-		err = l.list()
+		err = l.list(fork)
 	}
 	if err != nil {
 		d.close()
@@ -151,8 +151,11 @@ func (l *Listing) note(format string, args ...any) {
 	l.Notes = append(l.Notes, fmt.Sprintf(format, args...))
 }
 
-func (l *Listing) list() error {
+// list fills the listing for a fork, and discards what it had for another one.
+func (l *Listing) list(fork Fork) error {
 	d := l.d
+	l.Fork = fork
+	l.Notes = nil
 	if d.summary.Torn {
 		l.note("the WAL ends in an incomplete write, which etcd would truncate too: %s",
 			d.summary.TornAt)
@@ -169,46 +172,30 @@ func (l *Listing) list() error {
 	if d.bumpsErr != nil {
 		l.note("writes from before a forced claim of this member may be missing: %v", d.bumpsErr)
 	}
-	if !l.Fork.Exact {
-		l.note("entries below %d may differ from the other history too, if they were in the log but "+
-			"not yet committed when the histories diverged; use --against to find out", l.Fork.Index)
-	}
-	b := boundary{lo: d.newest, madeBy: d.replayedBy}
-	for rev, index := range d.replayedBy {
-		if index < l.Fork.Index {
-			b.lo = max(b.lo, rev)
-		}
-	}
-	b.hi = b.lo
-	if l.Fork.Index <= d.applied {
-		var err error
-		b, err = d.align(l.Fork.Index)
-		if err != nil {
-			return err
-		}
-		maps.Copy(b.madeBy, d.replayedBy)
+	b, err := d.revisionsAt(fork)
+	if err != nil {
+		return err
 	}
 	l.LowRevision = b.lo
 	l.HighRevision = b.hi
-	switch {
-	case b.lo == b.hi:
-	case d.summary.First.Index > l.Fork.Index || d.summary.First.Index == 0:
-		l.note("the WAL begins at entry %d, the fork is at %d: the entries between are gone; "+
-			"revisions %d to %d may predate the fork", d.summary.First.Index, l.Fork.Index, b.lo+1,
-			b.hi)
-	default:
-		l.note("the log does not show which revision the fork is at: revisions %d to %d may "+
-			"predate it", b.lo+1, b.hi)
-	}
+	l.madeBy = b.madeBy
 	if l.compactedBeyondFork() {
 		l.note("COMPACTED: for each key that was written up to revision %d only the last value is "+
 			"left, and deletions up to that revision are found only by a comparison with the survivor "+
 			"(--endpoints)", l.Compacted)
 	}
-	for _, r := range d.revs[d.from(b.lo+1):] {
-		c := Change{Revision: r.main, Sub: r.sub, Index: b.madeBy[r.main], Key: []byte(r.key),
-			Delete: r.tombstone, Value: r.value, Create: r.create, Version: r.version, Lease: r.lease,
-			MayPredateFork: r.main <= b.hi}
+	l.listChanges()
+	l.listUnknown()
+	return l.listEvents()
+}
+
+// listChanges works out Changes, Keys and Leases from the revisions at the fork.
+func (l *Listing) listChanges() {
+	d := l.d
+	l.Changes = nil
+	for _, r := range d.revs[d.from(l.LowRevision+1):] {
+		c := Change{Revision: r.main, Sub: r.sub, Index: l.madeBy[r.main], Key: []byte(r.key),
+			Delete: r.tombstone, Value: r.value, Create: r.create, Version: r.version, Lease: r.lease}
 		if r.main > d.newest && c.Index > l.Committed {
 			c.Certainty = Possibly
 		}
@@ -220,27 +207,25 @@ func (l *Listing) list() error {
 		l.Changes = append(l.Changes, c)
 	}
 	l.summarize()
-	l.listUnknown(b.madeBy)
-	return l.listEvents()
+	l.markUncertain()
+	l.listLeases()
 }
 
-// summarize works out Keys and Leases from the changes.
+// summarize works out Keys from the changes.
 func (l *Listing) summarize() {
+	l.Keys = nil
 	at := map[string]int{} // in l.Keys
-	leases := map[int64]bool{}
 	for _, c := range l.Changes {
 		i, seen := at[string(c.Key)]
 		if !seen {
 			i = len(l.Keys)
 			at[string(c.Key)] = i
-			l.Keys = append(l.Keys, Key{Key: c.Key, First: c.Revision, AtFork: c.Old, MayPredateFork: true,
-				Internal: internal(c.Key)})
+			l.Keys = append(l.Keys, Key{Key: c.Key, AtFork: c.Old, Internal: internal(c.Key)})
 		}
 		k := &l.Keys[i]
 		k.Changes++
 		k.Revision = c.Revision
 		k.Certainty = max(k.Certainty, c.Certainty)
-		k.MayPredateFork = k.MayPredateFork && c.MayPredateFork
 		k.Lost = State{Known: true}
 		if !c.Delete {
 			k.Lost = State{Known: true, Exists: true, Mod: c.Revision, Lease: c.Lease,
@@ -248,6 +233,29 @@ func (l *Listing) summarize() {
 		}
 	}
 	slices.SortStableFunc(l.Keys, func(x, y Key) int { return cmp.Compare(x.Revision, y.Revision) })
+}
+
+// markUncertain marks what HighRevision does not show to be lost.
+func (l *Listing) markUncertain() {
+	atFork := map[string]State{}
+	for i, c := range slices.Backward(l.Changes) {
+		l.Changes[i].MayPredateFork = c.Revision <= l.HighRevision
+		if c.Revision > l.HighRevision {
+			atFork[string(c.Key)] = c.Old
+		}
+	}
+	for i, k := range l.Keys {
+		old, isLost := atFork[string(k.Key)]
+		l.Keys[i].MayPredateFork = !isLost
+		if isLost {
+			l.Keys[i].AtFork = old
+		}
+	}
+}
+
+func (l *Listing) listLeases() {
+	l.Leases = nil
+	leases := map[int64]bool{}
 	for _, k := range l.Keys {
 		if k.Lost.Exists && k.Lost.Lease != 0 && !k.Internal && !leases[k.Lost.Lease] {
 			leases[k.Lost.Lease] = true

@@ -13,7 +13,7 @@ func TestOutput(t *testing.T) {
 	value := func(text string) Value { return Value{n: len(text), mem: []byte(text)} }
 	shared := State{Known: true, Exists: true, Mod: 2, Value: value("shared")}
 	l := &Listing{Dir: "/aside", Member: 0xa, Cluster: 0xc, LowRevision: 2, HighRevision: 2,
-		Fork: Fork{Index: 9, Source: "--fork"},
+		Fork: Fork{Low: 9, High: 9, Source: "--fork"},
 		Changes: []Change{
 			{Revision: 3, Index: 10, Key: []byte("k"), Value: value("\xff"), Lease: 0xee, Old: shared},
 			{Revision: 4, Index: 11, Key: []byte("\x00gone"), Delete: true, Certainty: Possibly},
@@ -44,7 +44,7 @@ func TestOutput(t *testing.T) {
 	}
 }
 
-// A key that may predate the fork is replayed only after a comparison, or on request.
+// A key that may predate the fork is replayed only on request.
 func TestScriptLeavesWhatMayBeShared(t *testing.T) {
 	for _, c := range []struct {
 		mayPredate, overwrite, written bool
@@ -53,7 +53,7 @@ func TestScriptLeavesWhatMayBeShared(t *testing.T) {
 		{status: NotCompared, written: true},
 		{status: NotCompared, mayPredate: true},
 		{status: NotCompared, mayPredate: true, overwrite: true, written: true},
-		{status: Lost, mayPredate: true, written: true},
+		{status: Lost, mayPredate: true},
 	} {
 		l := &Listing{LowRevision: 2, HighRevision: 9, Keys: []Key{{Key: []byte("k"), Status: c.status,
 			MayPredateFork: c.mayPredate, Lost: State{Known: true, Exists: true}}}}

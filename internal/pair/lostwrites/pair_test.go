@@ -18,6 +18,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"twok/arbiter"
+	"twok/internal/pair/failover"
 	"twok/testing/lab"
 	"twok/walsurgery"
 )
@@ -161,6 +163,35 @@ func (p *pair) open(s Sources) *Listing {
 }
 
 func (p *pair) atFork() Sources { return Sources{At: &p.fork} }
+
+func (p *pair) against() Sources { return Sources{Against: p.Site("b").DataDir} }
+
+// data is what a claim of a stopped member takes from its log.
+func (p *pair) data(site string) failover.Data {
+	p.Helper()
+	log, err := walsurgery.Inspect(nil, p.wal(site))
+	p.Must(err)
+	defer log.Close()
+	s := log.Summary()
+	return failover.Data{Member: s.MemberID, Last: arbiter.Position(s.Last), Term: s.Term,
+		Confs: failover.Confs{Last: true}}
+}
+
+// splitByClaims is split, by a takeover of a and a forced claim of b. It returns their record.
+func (p *pair) splitByClaims() arbiter.Record {
+	p.Helper()
+	p.kill("b")
+	p.kill("a")
+	md, err := walsurgery.ReadMetadata(p.wal("a"))
+	p.Must(err)
+	var st failover.Stamp
+	rec := failover.Claim(failover.Create(recordID, md.ClusterID, st), p.data("a"), "", st)
+	p.operate("a", rec.Fork.Term)
+	rec = failover.Force(rec, arbiter.Member{ID: p.ids["b"]}, "test", "", st)
+	rec = failover.ForcedClaim(rec, p.data("b"), 0, st)
+	p.fork = p.operate("b", rec.Fork.Term)
+	return rec
+}
 
 // made is a change as etcd's own watch tells it.
 type made struct {

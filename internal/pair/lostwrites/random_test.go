@@ -195,7 +195,7 @@ func TestRandomHistories(t *testing.T) {
 			p.kill("a")
 			check := func(what string) {
 				t.Helper()
-				l := p.open(p.atFork())
+				l := p.open(p.against())
 				if l.HighRevision != l.LowRevision && !compacted {
 					t.Logf("round %d, %s: the fork is at revisions %d to %d, really %d: %q", round,
 						what, l.LowRevision, l.HighRevision, fork, l.Notes)

@@ -68,8 +68,8 @@ func (d *dir) applyTo(path string) error {
 	d.replayedBy = map[int64]uint64{}
 	return replay.OnCopy(d.db, path, func(c *replay.Copy) error {
 		for e := range d.log.From(d.applied + 1) {
-			if e.Data == nil && e.Err != nil {
-				return e.Err
+			if err := unreadable(e); err != nil {
+				return err
 			}
 			r, err := member.DecodeRequest(e.Data)
 			switch {

@@ -13,13 +13,8 @@ func (l *Listing) WriteTable(out io.Writer) error {
 	row("directory", "%s", l.Dir)
 	row("member", "%s of cluster %s%s", ui.HexID(l.Member), ui.HexID(l.Cluster),
 		map[bool]string{true: ", alone at the end of its log"}[l.Alone])
-	row("fork", "entry %d, from %s%s", l.Fork.Index, l.Fork.Source, map[bool]string{true: "",
-		false: " (perhaps a little earlier)"}[l.Fork.Exact])
-	if l.LowRevision == l.HighRevision {
-		row("", "revision %d", l.LowRevision)
-	} else {
-		row("", "revision between %d and %d", l.LowRevision, l.HighRevision)
-	}
+	row("fork", "entry %s, from %s", between(l.Fork.Low, l.Fork.High), l.Fork.Source)
+	row("", "revision %s", between(l.LowRevision, l.HighRevision))
 	row("log", "%s to %s, committed to %d, in the database to %d", l.First, l.Last, l.Committed,
 		l.Applied)
 	for _, n := range l.Notes {
@@ -32,8 +27,12 @@ func (l *Listing) WriteTable(out io.Writer) error {
 	keys := map[string]Key{}
 	count := map[Status]int{}
 	own := 0 // twok's keys, which are not replayed
+	uncertain := 0
 	for _, k := range l.Keys {
 		keys[string(k.Key)] = k
+		if k.MayPredateFork {
+			uncertain++
+		}
 		if k.Internal {
 			own++
 		} else {
@@ -41,6 +40,10 @@ func (l *Listing) WriteTable(out io.Writer) error {
 		}
 	}
 	row("lost", "%d changes of %d keys", len(l.Changes), len(l.Keys))
+	if uncertain > 0 {
+		row("uncertain", "%d of these keys may predate the fork, and the script does not write them",
+			uncertain)
+	}
 	compared := len(l.Keys) > own+count[NotCompared]
 	if compared {
 		row("now", "%d lost, %d the same, %d superseded", count[Lost],
@@ -51,9 +54,6 @@ func (l *Listing) WriteTable(out io.Writer) error {
 	}
 	if len(l.Changes) > 0 {
 		fmt.Fprintf(w, "\nREVISION\tENTRY\tKEY\tOLD\tNEW\tLEASE\tCOMMITTED\tNOW\n")
-	}
-	committed := map[Certainty]string{
-		Committed: "yes", Possibly: "possibly",
 	}
 	for _, c := range l.Changes {
 		old, err := cell(c.Old)
@@ -76,10 +76,6 @@ func (l *Listing) WriteTable(out io.Writer) error {
 		if c.Index > 0 {
 			entry = fmt.Sprint(c.Index)
 		}
-		certainty := committed[c.Certainty]
-		if c.MayPredateFork {
-			certainty += ", perhaps before the fork"
-		}
 		if k := keys[string(c.Key)]; k.Revision != c.Revision {
 			now = "(written again)"
 		} else if k.Internal {
@@ -88,15 +84,31 @@ func (l *Listing) WriteTable(out io.Writer) error {
 			now = k.Status.String()
 		}
 		fmt.Fprintf(w, "%d.%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", c.Revision, c.Sub, entry,
-			Show(c.Key, 60), old, value, lease, certainty, now)
+			Show(c.Key, 60), old, value, lease, committed(c.Certainty, c.MayPredateFork), now)
 	}
 	if len(l.Events) > 0 {
 		fmt.Fprintf(w, "\nBESIDE KEYS\nENTRY\tWHAT\t\tCOMMITTED\n")
 	}
 	for _, e := range l.Events {
-		fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", e.Index, e.Kind, e.Detail, committed[e.Certainty])
+		fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", e.Index, e.Kind, e.Detail,
+			committed(e.Certainty, e.MayPredateFork))
 	}
 	return w.Flush()
+}
+
+func between[N int64 | uint64](low, high N) string {
+	if low == high {
+		return fmt.Sprint(low)
+	}
+	return fmt.Sprintf("between %d and %d", low, high)
+}
+
+func committed(c Certainty, mayPredateFork bool) string {
+	text := map[Certainty]string{Committed: "yes", Possibly: "possibly"}[c]
+	if mayPredateFork {
+		text += ", perhaps before the fork"
+	}
+	return text
 }
 
 // cell is a state in few words.

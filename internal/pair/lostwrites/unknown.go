@@ -16,17 +16,17 @@ type Unknown struct {
 	What     string // it would write; no values
 }
 
-// listUnknown lists the entries whose changes may be missing from Changes. madeBy is the entry that
-// made a revision, where that is known.
-func (l *Listing) listUnknown(madeBy map[int64]uint64) {
+// listUnknown lists the entries whose changes may be missing from Changes.
+func (l *Listing) listUnknown() {
+	l.Unknown = nil
 	if !l.compactedBeyondFork() {
 		return
 	}
-	made := make(map[uint64]int64, len(madeBy))
-	for rev, index := range madeBy {
+	made := make(map[uint64]int64, len(l.madeBy))
+	for rev, index := range l.madeBy {
 		made[index] = rev
 	}
-	for e := range l.d.log.From(l.Fork.Index) {
+	for e := range l.d.log.From(l.Fork.Low) {
 		r, err := member.DecodeRequest(e.Data)
 		if e.Kind != walsurgery.KindNormal || err != nil {
 			continue // what is not understood is an event
