@@ -144,7 +144,8 @@ func (p *incidents) overrideBy(site string, lost []string) {
 var replayedKeys = regexp.MustCompile(`(?m)^write 'mod\("([^"]*)"\)`)
 
 // audit deletes every third shared key, and lists each directory by each source. No lost key may be
-// missing, and no script may write another key. With the endpoints, it writes all the lost ones.
+// missing, and no script may write another key. With the endpoints and the record or the other log,
+// it writes all that the newest forced claim has given up.
 func (p *incidents) audit() {
 	c := p.Client("a")
 	for three := range slices.Chunk(p.shared, 3) {
@@ -187,8 +188,9 @@ func (p *incidents) auditBy(o override, source ...string) {
 		written = append(written, m[1])
 	}
 	isShared := func(key string) bool { return !slices.Contains(o.lost, key) }
-	if slices.ContainsFunc(written, isShared) ||
-		slices.Contains(source, "--endpoints") && !slices.Equal(written, o.lost) {
+	isNewest := o.dir == p.overrides[len(p.overrides)-1].dir
+	isExact := isNewest && source[0] != "--fork" && slices.Contains(source, "--endpoints")
+	if slices.ContainsFunc(written, isShared) || isExact && !slices.Equal(written, o.lost) {
 		p.Errorf("%q: the script writes %q, and %q are lost", args, written, o.lost)
 	}
 }
@@ -229,7 +231,6 @@ func TestLostWritesOfSecondForcedClaim(t *testing.T) {
 	}
 
 	p.takeover("b") // the record no longer has the end of the forced member's log
-	p.overrides = p.overrides[:1]
 	p.audit()
 }
 

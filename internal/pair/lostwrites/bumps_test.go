@@ -105,7 +105,7 @@ func TestOwnBump(t *testing.T) {
 			}
 
 			l.Notes = nil
-			p.Must(l.Compare(p.WaitContext(), withoutBumps{p.Client("b")}))
+			p.Must(l.narrowByBumps(p.WaitContext(), withoutBumps{p.Client("b")}))
 			if len(l.Notes) != 1 || !strings.Contains(l.Notes[0], "may not read") {
 				t.Errorf("notes: %q", l.Notes)
 			}

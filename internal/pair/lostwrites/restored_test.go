@@ -111,13 +111,13 @@ func TestRestoredSnapshot(t *testing.T) {
 	forced := failover.Force(takeover, arbiter.Member{ID: p.ids["b"]}, "test", "", st)
 	forced = failover.ForcedClaim(forced, p.data("b"), 0, st)
 	p.fork = p.operate("b", forced.Fork.Term)
+	p.lead("a")
+	p.put("a", "of the original")
+	p.kill("a")
 	p.lead("b")
 	p.put("b", "of the restored")
 	_, err := p.Client("b").Delete(p.WaitContext(), "deleted later")
 	p.Must(err)
-	p.lead("a")
-	p.put("a", "of the original")
-	p.kill("a")
 
 	for name, s := range map[string]Sources{"record": {Record: &forced}, "fork": p.atFork()} {
 		l := p.open(s)
