@@ -71,13 +71,9 @@ func (d *dir) align(f Fork) (boundary, error) {
 		latest[base] = at
 		at--
 	}
-	if first > f.Low {
-		b.lo = d.lowestBefore(base, first-f.Low)
-	} else {
-		b.lo = base
-		for r := d.bumps.After(b.lo); latest[r] > 0 && latest[r] < f.Low; r = d.bumps.After(r) {
-			b.lo = r
-		}
+	b.lo = d.lowestBefore(base, first-min(first, f.Low))
+	for r := d.bumps.After(base); latest[r] > 0 && latest[r] < f.Low; r = d.bumps.After(r) {
+		b.lo = r
 	}
 	at = first
 	for rev := d.bumps.After(base); rev <= d.newest; rev = d.bumps.After(rev) {
@@ -105,8 +101,7 @@ func (d *dir) align(f Fork) (boundary, error) {
 	return b, nil
 }
 
-// lowestBefore returns the lowest revision from which that many entries can have led to rev. The
-// pair token is no such bound: a member with older data than the token can be forced to claim.
+// lowestBefore returns the lowest revision from which that many entries can have led to rev.
 func (d *dir) lowestBefore(rev int64, entries uint64) int64 {
 	for ; entries > 0 && rev > 1; entries-- {
 		rev = d.bumps.Before(rev)

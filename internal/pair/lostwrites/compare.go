@@ -43,7 +43,6 @@ type Current struct {
 	Mod, Create, Lease int64
 	Value              []byte // its beginning
 	Len                int    // of the whole value
-	Revision           int64  // of the key space when it was read
 	isSame             bool   // the whole value, or its absence, is what the directory has
 }
 
@@ -51,17 +50,10 @@ type Current struct {
 // What the survivor shows narrows the fork (HighRevision, MayPredateFork), and a key whose only
 // change it has leaves the list. Where the database was compacted beyond the fork, the survivor's
 // keys show which were deleted; they are added to Changes and Keys. Nothing is written. Errors:
-// ErrOtherCluster; of the client, and then nothing counts as compared.
+// ErrOtherCluster; of the client. After an error the listing is good for nothing but Close.
 func (l *Listing) Compare(ctx context.Context, c clientv3.KV) error {
-	l.listChanges()
-	if err := l.compare(ctx, ofCluster{c, l.Cluster}); err != nil {
-		l.listChanges()
-		return fmt.Errorf("compare with the endpoints: %w", err)
-	}
-	return nil
-}
-
-func (l *Listing) compare(ctx context.Context, c clientv3.KV) error {
+	c = ofCluster{c, l.Cluster}
+	l.listChanges() // an earlier call has dropped and added keys
 	if err := l.narrow(ctx, c); err != nil {
 		return err
 	}
@@ -92,12 +84,7 @@ func readKeys(ctx context.Context, c clientv3.KV, keys []Key) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(readers)
 	for i := range keys {
-		g.Go(func() error {
-			if err := keys[i].read(ctx, c); err != nil {
-				return fmt.Errorf("key %.80q: %w", keys[i].Key, err)
-			}
-			return nil
-		})
+		g.Go(func() error { return keys[i].read(ctx, c) })
 	}
 	return g.Wait()
 }
@@ -108,14 +95,14 @@ func (k *Key) read(ctx context.Context, c clientv3.KV) error {
 		return err
 	}
 	if len(resp.Kvs) == 0 {
-		k.Now = &Current{Revision: resp.Header.Revision, isSame: !k.Lost.Exists}
+		k.Now = &Current{isSame: !k.Lost.Exists}
 		return nil
 	}
 	kv := resp.Kvs[0]
 	lost, err := k.Lost.Value.Bytes()
 	k.Now = &Current{Exists: true, Mod: kv.ModRevision, Create: kv.CreateRevision, Lease: kv.Lease,
 		Value: bytes.Clone(kv.Value[:min(len(kv.Value), maxValueBytes)]), Len: len(kv.Value),
-		Revision: resp.Header.Revision, isSame: k.Lost.Exists && bytes.Equal(lost, kv.Value)}
+		isSame: k.Lost.Exists && bytes.Equal(lost, kv.Value)}
 	return err
 }
 
@@ -133,7 +120,7 @@ func (l *Listing) dropShared() {
 	l.Changes = slices.DeleteFunc(l.Changes, func(c Change) bool { return shared[string(c.Key)] })
 }
 
-// ofCluster refuses the answers of every other cluster.
+// ofCluster refuses the answers of every other cluster, and names the key in each error.
 type ofCluster struct {
 	clientv3.KV
 	id uint64
@@ -142,39 +129,30 @@ type ofCluster struct {
 func (c ofCluster) Get(ctx context.Context, key string,
 	opts ...clientv3.OpOption) (*clientv3.GetResponse, error) {
 	resp, err := c.KV.Get(ctx, key, opts...)
-	if err == nil && resp.Header.ClusterId != c.id {
+	if err != nil {
+		return nil, fmt.Errorf("compare key %.80q with the endpoints: %w", key, err)
+	}
+	if resp.Header.ClusterId != c.id {
 		return nil, fmt.Errorf("the endpoints belong to cluster %x, the directory to %x: %w",
 			resp.Header.ClusterId, c.id, ErrOtherCluster)
 	}
-	return resp, err
+	return resp, nil
 }
 
+// statusOf takes a key as written since the fork, unless the endpoints never had it, or have it as
+// the directory had it before the fork.
 func (l *Listing) statusOf(k Key) Status {
+	isNew := !k.AtFork.Exists && k.Lost.Create > l.HighRevision
+	old := l.d.before(string(k.Key), k.Now.Mod+1)
+	isOld := k.Now.Mod <= l.LowRevision ||
+		k.Now.Mod <= l.HighRevision && old.Mod == k.Now.Mod && old.Create == k.Now.Create
 	switch {
 	case k.Now.isSame:
 		return Same
-	case l.writtenSinceFork(k):
-		return Superseded
+	case k.Now.Exists && isOld, !k.Now.Exists && isNew:
+		return Lost
 	}
-	return Lost
-}
-
-// writtenSinceFork says whether the other history has written a key since the fork. If that is
-// uncertain, it says yes.
-func (l *Listing) writtenSinceFork(k Key) bool {
-	switch {
-	case !k.Now.Exists: // it may have deleted the key, if it ever had it
-		return k.AtFork.Exists || k.Lost.Create <= l.HighRevision
-	case k.Now.Mod <= l.LowRevision:
-		return false
-	case k.Now.Mod > l.HighRevision:
-		return true
-	}
-	// A revision that both histories have, with this key, is from before the fork.
-	return !slices.ContainsFunc(l.d.byKey[string(k.Key)], func(i int32) bool {
-		r := l.d.revs[i]
-		return r.main == k.Now.Mod && !r.tombstone && r.create == k.Now.Create
-	})
+	return Superseded
 }
 
 // findDeleted finds the keys that this history deleted before it was compacted: the survivor has
@@ -185,11 +163,11 @@ func (l *Listing) findDeleted(ctx context.Context, c clientv3.KV) error {
 	}
 	listed := len(l.Keys)
 	var found []Change
-	for from := "\x00"; ; {
+	for from, more := "\x00", true; more; {
 		resp, err := c.Get(ctx, from, clientv3.WithFromKey(), clientv3.WithKeysOnly(),
 			clientv3.WithLimit(10_000))
 		if err != nil {
-			return fmt.Errorf("keys from %.80q on: %w", from, err)
+			return err
 		}
 		for _, kv := range resp.Kvs {
 			from = string(kv.Key) + "\x00"
@@ -201,9 +179,7 @@ func (l *Listing) findDeleted(ctx context.Context, c clientv3.KV) error {
 			l.Keys = append(l.Keys, Key{Key: ch.Key, Changes: 1, Lost: State{Known: true},
 				MayPredateFork: ch.MayPredateFork, Presumed: true, Internal: internal(ch.Key)})
 		}
-		if !resp.More {
-			break
-		}
+		more = resp.More
 	}
 	l.Changes = append(found, l.Changes...)
 	return readKeys(ctx, c, l.Keys[listed:])

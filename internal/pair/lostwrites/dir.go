@@ -131,9 +131,6 @@ func (d *dir) close() error {
 	return err
 }
 
-// committed is up to where the member itself knew its log to be committed.
-func (d *dir) committed() uint64 { return max(d.applied, d.summary.HardState.Commit) }
-
 func (d *dir) readDatabase() error {
 	if err := d.readKeys(); err != nil {
 		return err
@@ -141,11 +138,8 @@ func (d *dir) readDatabase() error {
 	if err := d.readBumps(); err != nil {
 		return err
 	}
-	for _, r := range d.revs {
-		if r.key != pairtoken.Key || r.tombstone {
-			continue
-		}
-		v, err := r.value.Bytes()
+	for _, i := range d.byKey[pairtoken.Key] {
+		v, err := d.revs[i].value.Bytes()
 		if err != nil {
 			return err
 		}

@@ -52,9 +52,6 @@ func (d *dir) anywhere(source string) Fork {
 // forkAt takes the first entry of the other history's append. That says nothing of the entries
 // before it, of which any number may differ.
 func (d *dir) forkAt(p walsurgery.Position) (Fork, error) {
-	if p.Index == 0 || p.Term == 0 {
-		return Fork{}, fmt.Errorf("fork %s: %w", p, ErrForkUnknown)
-	}
 	if t, ok := d.log.Term(p.Index); ok && t == p.Term {
 		return Fork{}, fmt.Errorf("fork %s: %w", p, ErrSameHistory)
 	}

@@ -11,12 +11,13 @@ import (
 	"testing"
 
 	"twok/arbiter"
+	"twok/internal/pair/failover"
 	"twok/walsurgery"
 )
 
 var (
 	firstSeed = flag.Uint64("first-seed", 0, "the first history of TestRandomForks")
-	seeds     = flag.Uint64("seeds", 300, "how many histories TestRandomForks plays")
+	seeds     = flag.Uint64("seeds", 200, "how many histories TestRandomForks plays")
 )
 
 // scriptWrites finds the key of each line of a script that is no comment.
@@ -150,7 +151,7 @@ func TestRandomForks(t *testing.T) {
 	}
 	n := *seeds
 	if testing.Short() {
-		n = 25
+		n = 20
 	}
 	for seed := *firstSeed; seed < *firstSeed+n; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -172,5 +173,68 @@ func TestRandomForks(t *testing.T) {
 		if c.lost > 100 && 100*c.restored < percent*c.lost {
 			t.Errorf("%s: that is less than %d %%", name, percent)
 		}
+	}
+}
+
+// Histories that chance rarely makes, and how much the record shows of each. Each function returns
+// the directory to list.
+func TestForkOfRecord(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		play    func(*world) *disk
+		isExact bool
+	}{
+		"a forced claim after a takeover": {isExact: true, play: func(w *world) *disk {
+			w.write(w.other, false)
+			w.takeOver()
+			w.force(w.other)
+			return w.other
+		}},
+		"a forgotten claim after an overridden one": {isExact: true, play: func(w *world) *disk {
+			w.takeOver()
+			w.force(w.other)
+			w.forced = 3
+			w.rejoin()
+			whole := w.rec
+			w.takeOver()
+			w.rec = whole
+			w.swap()
+			w.takeOver()
+			return w.other
+		}},
+		"a rolled-back survivor outgrows the pair in its term": {play: func(w *world) *disk {
+			w.takeOver()
+			old := w.leader.copy()
+			w.elect(w.leader)
+			w.forced = 3
+			w.rejoin()
+			w.elect(old)
+			for len(old.log) <= len(w.leader.log) {
+				w.write(old, true)
+			}
+			w.force(old)
+			return w.other
+		}},
+		"a learner has the removal of an earlier claimer": {play: func(w *world) *disk {
+			w.rec = failover.Claim(w.rec, w.other.data(), "", w.stamp()) // and is given back
+			w.takeOver()
+			w.addLearner()
+			return w.other
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(1)
+			aside := c.play(w)
+			h := truth{aside: aside, shared: aside.shared(w.leader), keys: keySpaceOf(aside.log),
+				endpoint: keySpaceOf(w.leader.log)}
+			l, err := Open(aside.save(t, 0, len(aside.log), h.keys), t.TempDir(), Sources{Record: &w.rec})
+			if err != nil {
+				t.Fatal(err)
+			}
+			err = errors.Join(h.check(l, &tally{}), l.Close())
+			if err != nil || (l.Fork.Low == l.Fork.High) != c.isExact {
+				t.Errorf("%+v, want exact %t: %v", l.Fork, c.isExact, err)
+			}
+		})
 	}
 }

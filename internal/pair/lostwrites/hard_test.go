@@ -428,7 +428,6 @@ func TestForkBelowTheOthersEnd(t *testing.T) {
 		t.Parallel()
 		p := startPair(t, minor)
 		before(p, p.Client("a"))
-		p.token(1)
 		last := func(site string) uint64 {
 			log, err := walsurgery.Inspect(nil, p.wal(site))
 			p.Must(err)
@@ -440,6 +439,7 @@ func TestForkBelowTheOthersEnd(t *testing.T) {
 		for last("b") < last("a")+5 {
 			p.Must(p.Site("a").SignalEtcd(syscall.SIGCONT))
 			p.MoveLeader("b")
+			p.token(1)
 			cb := p.Client("b")
 			p.Must(p.Site("a").SignalEtcd(syscall.SIGSTOP))
 			ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)

@@ -134,7 +134,7 @@ func Open(path, copyDir string, s Sources) (*Listing, error) {
 		return nil, fmt.Errorf("list lost writes: %w", err)
 	}
 	l := &Listing{Dir: d.path, Member: d.summary.MemberID, Cluster: d.summary.ClusterID,
-		Applied: d.applied, Committed: d.committed(),
+		Applied: d.applied, Committed: max(d.applied, d.summary.HardState.Commit),
 		First: d.summary.First, Last: d.summary.Last, Alone: d.alone(), Compacted: d.compacted, d: d}
 	fork, err := d.fork(s)
 	if err == nil {
@@ -255,14 +255,13 @@ func (l *Listing) markUncertain() {
 
 func (l *Listing) listLeases() {
 	l.Leases = nil
-	leases := map[int64]bool{}
 	for _, k := range l.Keys {
-		if k.Lost.Exists && k.Lost.Lease != 0 && !k.Internal && !leases[k.Lost.Lease] {
-			leases[k.Lost.Lease] = true
+		if k.Lost.Exists && k.Lost.Lease != 0 && !k.Internal {
 			l.Leases = append(l.Leases, Lease{ID: k.Lost.Lease, TTL: l.d.leases[k.Lost.Lease]})
 		}
 	}
 	slices.SortFunc(l.Leases, func(x, y Lease) int { return cmp.Compare(x.ID, y.ID) })
+	l.Leases = slices.Compact(l.Leases)
 }
 
 // internal: twok's token, holds, nudges, digests, reports and list of bumps.

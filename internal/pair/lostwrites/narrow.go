@@ -3,8 +3,8 @@ package lostwrites
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"slices"
+	"sort"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -46,16 +46,12 @@ func (l *Listing) narrowByBumps(ctx context.Context, c clientv3.KV) error {
 		l.note("this user may not read %s, so the fork was not checked against forced claims", bump.Key)
 		return nil
 	}
-	if err != nil {
-		return fmt.Errorf("key %q: %w", bump.Key, err)
-	}
-	if len(resp.Kvs) == 0 {
-		return nil
+	if err != nil || len(resp.Kvs) == 0 {
+		return err
 	}
 	theirs, err := bump.Decode(resp.Kvs[0].Value)
 	if err != nil {
 		l.note("the endpoints do not show the revision of their forced claim: %v", err)
-		return nil
 	}
 	for _, b := range theirs {
 		if l.d.from(b.From+1) < l.d.from(b.To) {
@@ -66,28 +62,19 @@ func (l *Listing) narrowByBumps(ctx context.Context, c clientv3.KV) error {
 }
 
 // narrowByHistory searches the endpoints' history, as far as it is not compacted.
-func (l *Listing) narrowByHistory(ctx context.Context, c clientv3.KV) error {
-	var puts []Change
-	for _, ch := range l.Changes {
-		if !ch.Delete && ch.Revision <= l.HighRevision {
-			puts = append(puts, ch)
+func (l *Listing) narrowByHistory(ctx context.Context, c clientv3.KV) (err error) {
+	isSkipped := func(ch Change) bool { return ch.Delete || ch.Revision > l.HighRevision }
+	puts := slices.DeleteFunc(slices.Clone(l.Changes), isSkipped)
+	first := sort.Search(len(puts), func(i int) (lacks bool) {
+		if err == nil {
+			lacks, err = lacksPut(ctx, c, puts[i])
 		}
+		return lacks
+	})
+	if err == nil && first < len(puts) {
+		l.HighRevision = puts[first].Revision - 1
 	}
-	from, to := 0, len(puts) // the first that they lack lies between
-	for from < to {
-		i := (from + to) / 2
-		lacks, err := lacksPut(ctx, c, puts[i])
-		if err != nil {
-			return err
-		}
-		if lacks {
-			to = i
-			l.HighRevision = puts[i].Revision - 1
-		} else {
-			from = i + 1
-		}
-	}
-	return nil
+	return err
 }
 
 // lacksPut says whether the other history certainly has not made this very revision.
@@ -99,7 +86,7 @@ func lacksPut(ctx context.Context, c clientv3.KV, ch Change) (bool, error) {
 	case etcdapi.Says(err, rpctypes.ErrFutureRev):
 		return true, nil
 	case err != nil:
-		return false, fmt.Errorf("key %.80q at revision %d: %w", ch.Key, ch.Revision, err)
+		return false, err
 	case len(resp.Kvs) != 1 || resp.Kvs[0].ModRevision != ch.Revision:
 		return true, nil
 	}

@@ -51,15 +51,17 @@ func TestTwoWritersInOneTerm(t *testing.T) {
 	p.kill("b")
 	var st failover.Stamp
 	rec := failover.Claim(failover.Create(recordID, cluster, st), p.data("b"), "", st)
+	var terms []uint64
 	for _, site := range lab.Sites {
 		p.operate(site, 0)
 		p.lead(site)
 		p.put(site, site+"/1", site+"/2")
+		terms = append(terms, p.Status(site).RaftTerm)
+		p.kill(site)
 	}
-	if a, b := p.Status("a").RaftTerm, p.Status("b").RaftTerm; a != b {
-		t.Fatalf("terms %d and %d: not what this was to show", a, b)
+	if terms[0] != terms[1] {
+		t.Fatalf("terms %d: not what this was to show", terms)
 	}
-	p.kill("a")
 	for name, s := range map[string]Sources{"record": {Record: &rec}, "against": p.against()} {
 		l := p.open(s)
 		p.expectReplay(name, l, "a/1", "a/2")

@@ -26,7 +26,7 @@ import (
 // quotes. "--" ends the flags, for keys that begin with a dash. No value stands on a command line
 // of a process, whose length is limited.
 func (l *Listing) Script(w io.Writer, overwrite bool) error {
-	b := bufio.NewWriter(w)
+	b := bufio.NewWriter(w) // keeps its first error
 	p := func(format string, args ...any) { fmt.Fprintf(b, format+"\n", args...) }
 	p("#!/bin/sh")
 	p("# What member %x of cluster %x wrote beyond entry %s, where its history", l.Member,
@@ -40,12 +40,7 @@ func (l *Listing) Script(w io.Writer, overwrite bool) error {
 	for _, n := range l.Notes {
 		p("# NOTE: %s", oneLine(n))
 	}
-	if err := b.Flush(); err != nil {
-		return err
-	}
-	if _, err := b.WriteString(prelude); err != nil {
-		return err
-	}
+	b.WriteString(prelude)
 	leases := map[int64]string{}
 	for _, le := range l.Leases {
 		if le.TTL <= 0 {
@@ -127,22 +122,19 @@ func (k *Key) replayed(overwrite bool) bool {
 
 func (l *Listing) writeKey(b *bufio.Writer, k *Key, leases map[int64]string, overwrite bool) error {
 	p := func(format string, args ...any) { fmt.Fprintf(b, format+"\n", args...) }
-	p("# %s, revision %d, %s%s", Show(k.Key, 100), k.Revision, k.Certainty,
+	p("# %s, revision %d, %s%s", show(k.Key, len(k.Key), 100), k.Revision, k.Certainty,
 		map[bool]string{true: ", may predate the fork"}[k.MayPredateFork])
 	was := "at the fork: not known (compacted)"
 	if k.AtFork.Known {
-		s, err := l.describeState(k.AtFork)
+		v, err := k.AtFork.Value.Bytes()
 		if err != nil {
 			return err
 		}
-		was = "at the fork: " + s
+		was = "at the fork: " + describe(k.AtFork.Exists, k.AtFork.Mod, v, len(v))
 	}
 	p("#   %s", was)
 	if k.Now != nil {
-		now := "no such key"
-		if k.Now.Exists {
-			now = fmt.Sprintf("mod revision %d, %s", k.Now.Mod, showPart(k.Now.Value, k.Now.Len))
-		}
+		now := describe(k.Now.Exists, k.Now.Mod, k.Now.Value, k.Now.Len)
 		word := map[Status]string{
 			Lost: "not written since the fork", Same: "the same",
 			Superseded: "CONFLICT: it differs, and the survivor's history has written the key " +
@@ -157,15 +149,11 @@ func (l *Listing) writeKey(b *bufio.Writer, k *Key, leases map[int64]string, ove
 			return fmt.Errorf("value of %.80q: %w", k.Key, err)
 		}
 		lease := ""
-		if k.Lost.Lease != 0 {
-			name, ok := leases[k.Lost.Lease]
-			switch {
-			case ok:
-				lease = "--lease='\"$" + name + "\"' "
-			default:
-				p("#   its lease %016x is no longer known: the key is written without one",
-					uint64(k.Lost.Lease))
-			}
+		if name, ok := leases[k.Lost.Lease]; ok {
+			lease = "--lease='\"$" + name + "\"' "
+		} else if k.Lost.Lease != 0 {
+			p("#   its lease %016x is no longer known: the key is written without one",
+				uint64(k.Lost.Lease))
 		}
 		op = "put " + lease + "-- " + quote(k.Key) + " " + quote(v)
 	}
@@ -203,30 +191,20 @@ func (l *Listing) guard(k *Key) string {
 	return fmt.Sprintf(`< "%d"`, l.LowRevision+1)
 }
 
-func (l *Listing) describeState(s State) (string, error) {
-	if !s.Exists {
-		return "no such key", nil
-	}
-	v, err := s.Value.Bytes()
-	if err != nil {
-		return "", err
-	}
-	return fmt.Sprintf("mod revision %d, %s", s.Mod, showPart(v, len(v))), nil
-}
-
-func showPart(v []byte, n int) string {
-	if n <= 60 {
-		return strconv.Quote(string(v))
-	}
-	return fmt.Sprintf("%s… (%d bytes)", strconv.Quote(string(v[:60])), n)
-}
-
-// Show quotes bytes for people, on one line, up to n of them.
-func Show(b []byte, n int) string {
-	if len(b) <= n {
+// show quotes bytes for people, on one line, up to n of them. b may be the beginning of a value of
+// the given length.
+func show(b []byte, length, n int) string {
+	if length <= n {
 		return strconv.Quote(string(b))
 	}
-	return fmt.Sprintf("%s… (%d bytes)", strconv.Quote(string(b[:n])), len(b))
+	return fmt.Sprintf("%s… (%d bytes)", strconv.Quote(string(b[:n])), length)
+}
+
+func describe(exists bool, mod int64, value []byte, length int) string {
+	if !exists {
+		return "no such key"
+	}
+	return fmt.Sprintf("mod revision %d, %s", mod, show(value, length, 60))
 }
 
 // quote writes bytes as a Go string within double quotes that holds no quote, backslash but its

@@ -84,7 +84,7 @@ func (l *Listing) WriteTable(out io.Writer) error {
 			now = k.Status.String()
 		}
 		fmt.Fprintf(w, "%d.%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", c.Revision, c.Sub, entry,
-			Show(c.Key, 60), old, value, lease, committed(c.Certainty, c.MayPredateFork), now)
+			show(c.Key, len(c.Key), 60), old, value, lease, committed(c.Certainty, c.MayPredateFork), now)
 	}
 	if len(l.Events) > 0 {
 		fmt.Fprintf(w, "\nBESIDE KEYS\nENTRY\tWHAT\t\tCOMMITTED\n")
@@ -120,5 +120,5 @@ func cell(s State) (string, error) {
 		return "(none)", nil
 	}
 	v, err := s.Value.Bytes()
-	return Show(v, 40), err
+	return show(v, len(v), 40), err
 }
