@@ -49,6 +49,8 @@ One of these flags determines where the histories forked:
   --arbiter URL       the history in the record
   --fork INDEX/TERM   the fork of the overriding claim, as shown by "twok arbiter history"
   --against DIR       the other member's data directory; its etcd must be stopped
+If the evidence leaves a range, the writes in it are marked "perhaps before the fork", and the
+script comments them out.
 
 With --endpoints, each key is compared with its current value on the survivor, and marked as:
   lost        not written since the fork; replaying the write restores it
@@ -250,11 +252,12 @@ func lostWritesError(err error) error {
 	case errors.Is(err, lostwrites.ErrSameHistory):
 		return ui.Hint(ui.WithCode(err, exitForkUnknown),
 			"compare with `twok arbiter history`: is this "+
-				"the directory of the overridden member?")
+				"the directory of the overridden member? If so, use --against the other side's directory")
 	case errors.Is(err, lostwrites.ErrForkUnknown), errors.Is(err, lostwrites.ErrOtherCluster):
 		return ui.Hint(ui.WithCode(err, exitForkUnknown),
 			"try another source: --arbiter, --fork from `twok arbiter history`, "+
-				"or --against the other side's directory")
+				"or --against the other side's directory; for a restored snapshot, "+
+				"see docs/tasks/lost-writes.md")
 	case errors.Is(err, lostwrites.ErrInUse):
 		return ui.Hint(ui.WithCode(err, exitDirInUse),
 			"pass the directory that was set aside")

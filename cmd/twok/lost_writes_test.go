@@ -67,14 +67,16 @@ func TestLostWrites(t *testing.T) {
 	endpoint := c.Site("b").ClientURL
 	against := c.Site("b").DataDir
 
-	out, errs, code := twok(t, "lost-writes", "--data-dir", aside, "--against", against, "--endpoints", endpoint)
+	out, errs, code := twok(t, "lost-writes", "--data-dir", aside, "--against", against,
+		"--endpoints", endpoint)
 	for _, want := range []string{"5 changes of 4 keys", "2 lost, 1 the same, 1 superseded", `"k"`, `"shared"`, `"lost"`, `"\x00bin\n"`, "(deleted)", "superseded", "remove-node"} {
 		if code != 0 || errs != "" || !strings.Contains(out, want) {
 			t.Fatalf("exit %d, %q is missing:\n%s%s", code, want, out, errs)
 		}
 	}
 
-	out, errs, code = twok(t, "lost-writes", "--data-dir", aside, "--against", against, "--endpoints", endpoint, "--json")
+	out, errs, code = twok(t, "lost-writes", "--data-dir", aside, "--against", against,
+		"--endpoints", endpoint, "--json")
 	var r lostwrites.Report
 	dec := json.NewDecoder(strings.NewReader(out))
 	dec.DisallowUnknownFields()
@@ -86,7 +88,8 @@ func TestLostWrites(t *testing.T) {
 		status[string(k.Key)] = k.Status
 	}
 	if r.Version != 1 || len(r.Changes) != 5 || len(status) != 4 || status["k"] != "lost" || status["\x00bin\n"] != "lost" || status["gone"] != "same" || status["conflict"] != "superseded" ||
-		!r.Compared || !r.Alone || r.Fork.Other.Term != fork.Term || !r.Fork.Exact || r.Fork.LowRevision != r.Fork.HighRevision {
+		!r.Compared || !r.Alone || r.Fork.Other.Term != fork.Term || !r.Fork.Exact ||
+		r.Fork.LowRevision != r.Fork.HighRevision {
 		t.Fatalf("%s", out)
 	}
 	if c := r.Changes[0]; string(c.Key) != "k" || string(c.New.Value) != "lost" || c.Old.Is == nil || string(c.Old.Is.Value) != "shared" || c.Op != "put" || c.Index == 0 {
@@ -112,8 +115,9 @@ func TestLostWrites(t *testing.T) {
 
 	// A fork beyond the log's end shows nothing: every write is listed, and each may be shared.
 	out, _, code = twok(t, "lost-writes", "--data-dir", aside, "--fork", "1000/7", "--json")
-	if err := json.Unmarshal([]byte(out), &r); err != nil || code != 0 || len(r.Changes) != 6 || r.Compared || r.Fork.Exact ||
-		r.Fork.LowIndex != 1 || r.Fork.Index != r.Last.Index+1 || !r.Changes[5].MayPredateFork {
+	if err := json.Unmarshal([]byte(out), &r); err != nil || code != 0 || len(r.Changes) != 6 ||
+		r.Compared || r.Fork.Exact || r.Fork.LowIndex != 1 || r.Fork.Index != r.Last.Index+1 ||
+		!r.Changes[5].MayPredateFork {
 		t.Fatalf("exit %d, %v\n%s", code, err, out)
 	}
 	// The record says the same, and while it does not know the fork yet it says that.
@@ -141,7 +145,8 @@ func TestLostWrites(t *testing.T) {
 	rec = failover.Force(rec, rec.Survivor, "test", "", failover.Stamp{Nonce: "n"})
 	unknown := serve(rec)
 	out, errs, code = twok(t, "lost-writes", "--data-dir", aside, "--arbiter", known)
-	if code != 0 || !strings.Contains(out, "the record's history, generation 3") || !strings.Contains(out, "6 changes of 4 keys") ||
+	if code != 0 || !strings.Contains(out, "the record's history, generation 3") ||
+		!strings.Contains(out, "6 changes of 4 keys") ||
 		strings.Count(out, "perhaps before the fork") == 0 || strings.Contains(out, "uncertain") {
 		t.Fatalf("exit %d\n%s%s", code, out, errs)
 	}

@@ -211,6 +211,8 @@ func TestLostWritesOfSecondForcedClaim(t *testing.T) {
 	p.forcedAfterTakeover("b", false)
 	p.forcedAfterTakeover("a", true)
 	p.audit()
+	p.takeover("b") // the record no longer has the end of the forced member's log
+	p.audit()
 
 	count := func() int {
 		resp, err := p.Client("a").Get(p.WaitContext(), "/batch/", clientv3.WithPrefix())
@@ -229,9 +231,6 @@ func TestLostWritesOfSecondForcedClaim(t *testing.T) {
 		t.Errorf("the script has added %d keys, and %d were lost: %v, %s", added, len(second.lost),
 			err, out)
 	}
-
-	p.takeover("b") // the record no longer has the end of the forced member's log
-	p.audit()
 }
 
 // Up to three forced claims between ordinary takeovers, in random order.

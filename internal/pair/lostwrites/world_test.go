@@ -237,17 +237,20 @@ func (w *world) leaveAlone(d *disk, term uint64) {
 	}
 }
 
+// claimInVain is a claim that is not appended. The pair goes on for a while, without a new token.
+func (w *world) claimInVain() {
+	w.tell("the claim of %x is not appended", w.leader)
+	w.rec = failover.Claim(w.rec, w.leader.data(), "", w.stamp())
+	if len(w.leader.log) < len(w.other.log) {
+		return
+	}
+	w.elect(w.leader)
+	w.write(w.leader, true)
+	w.replicate()
+}
+
 func (w *world) takeOver() {
 	w.tell("%x takes over", w.leader)
-	if w.oneIn(8) {
-		w.tell("the first claim of %x is not appended", w.leader)
-		w.rec = failover.Claim(w.rec, w.leader.data(), "", w.stamp())
-		if len(w.leader.log) >= len(w.other.log) {
-			w.elect(w.leader)
-			w.write(w.leader, true)
-			w.replicate()
-		}
-	}
 	w.rec = failover.Claim(w.rec, w.leader.data(), "", w.stamp())
 	w.leaveAlone(w.leader, w.rec.Fork.Term)
 	w.serveAlone(w.leader)
@@ -324,6 +327,9 @@ func (w *world) rejoin() {
 func (w *world) incident() {
 	w.serveTogether()
 	whole := w.rec
+	if w.oneIn(8) {
+		w.claimInVain()
+	}
 	switch w.rnd.IntN(10) {
 	case 0:
 		w.drain()
@@ -353,8 +359,7 @@ func (w *world) incident() {
 		}
 		w.force(w.leader)
 	case 4:
-		w.tell("%x claims, and the pair goes on without the append", w.leader)
-		w.rec = failover.Claim(w.rec, w.leader.data(), "", w.stamp())
+		w.claimInVain()
 		if len(w.leader.log) < len(w.other.log) {
 			w.swap()
 		}
