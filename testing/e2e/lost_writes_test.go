@@ -2,219 +2,255 @@ package e2e
 
 import (
 	"context"
-	"errors"
+	"encoding/json"
 	"fmt"
-	"io"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
+	"sync"
+	"syscall"
 	"testing"
 	"time"
 
-	"twok/internal/pair/lossnote"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"twok/arbiter"
 	"twok/testing/lab"
 )
 
-// A young pair is upgraded to etcd 3.6, and a reboots once without its agent. b's takeover then
-// makes a's etcd exit and start again. a must not lead alone after that (P33).
-func TestRebootWithoutAgentAfterUpgrade(t *testing.T) {
-	long(t)
-	p := upgraded(t)
-	p.WaitForWhole()
-	if !p.logContains("a", "so that etcd takes a snapshot") {
-		t.Error("the log was never exposed, so this shows nothing")
+// incidents is a pair that goes through forced claims, with what its clients know of them.
+type incidents struct {
+	*pair
+	batches   int
+	shared    []string // acknowledged, and never given up
+	overrides []override
+}
+
+// override is a directory that a forced claim has set aside, and the keys that only it has.
+type override struct {
+	dir  string
+	fork arbiter.Position
+	lost []string
+}
+
+func (p *incidents) putBatch(site string) (keys []string) {
+	p.Helper()
+	p.batches++
+	p.Must(p.Site(site).WaitServing(p.WaitContext()))
+	c := p.Client(site)
+	for i := range 10 {
+		keys = append(keys, fmt.Sprintf("/batch/%02d/%d", p.batches, i))
+		_, err := c.Put(p.WaitContext(), keys[i], site)
+		p.Must(err)
 	}
-	a := p.Site("a")
-	p.Must(a.Kill())
-	p.role("b", "alone")
-	p.Must(a.StartEtcd())
-	p.awaitStarts("a", 3) // each learns that it was removed, and exits
-	p.CutLink()
-	p.consistently("a takes no write", 5*time.Second, func(context.Context) error {
-		if p.put("a", "alone", "yes") == nil {
-			return errors.New("a has acknowledged one")
-		}
-		return nil
-	})
-	p.HealLink()
-	p.Must(a.StartAgent())
+	return keys
+}
+
+// share writes keys that both members have when it returns.
+func (p *incidents) share() {
+	p.Helper()
+	p.shared = append(p.shared, p.putBatch("a")...)
+	_, err := p.Client("b").Get(p.WaitContext(), "/batch")
+	p.Must(err)
+}
+
+func (p *incidents) takeover(survivor string) {
+	p.share()
+	p.Must(p.Site(lab.Other(survivor)).Kill())
+	p.role(survivor, "alone")
+	p.shared = append(p.shared, p.putBatch(survivor)...)
+	p.Must(p.Site(lab.Other(survivor)).Start())
 	p.WaitForWhole()
 }
 
-// While a's log is exposed, the pair is not called protected, and b does not take over.
-func TestExposedLogIsNotProtected(t *testing.T) {
-	long(t)
-	p := upgradedAfterDrain(t)
-	p.reason("b", "vote-unsure")
-	p.statusSays("a", 1, "raft-voters.md")
-	p.restartEtcd("a") // the remedy
-	p.WaitForWhole()
-}
-
-// However a member has come to acknowledge writes alone, its rejoin reports and keeps them (P36).
-// Here it leads with outdated voters, and its member list has shown a pair all the time.
-func TestWritesWithOutdatedVotersAreReported(t *testing.T) {
-	long(t)
-	for _, removal := range []string{"takeover", "drain"} {
-		t.Run(removal, func(t *testing.T) {
-			t.Parallel()
-			p := upgradedAfterDrain(t)
-			a, b := p.Site("a"), p.Site("b")
-			p.panicsOK = true
-			id := p.ID("a")
-			a.KillAgent()
-			if removal == "drain" { // the start after its removal writes the snapshot
-				p.maintain(0, "drain", "--endpoints", b.ClientURL, "a")
-				p.awaitStarts("a", 3)
-				p.Must(a.Kill())
-			} else {
-				p.restartEtcd("a")
-				p.Must(a.Kill())
-				p.vouchFor(id)
-				b.StopAgent()
-				b.AgentFlags("--claim-after", "3s")
-				p.Must(b.StartAgent())
-			}
-			p.role("b", "alone")
-			p.CutLink()
-			p.Must(a.StartEtcd())
-			lost, kept := p.ledger("a"), p.ledger("b")
-			lost.more(20)
-			kept.more(20)
-			lost.end()
-			p.Must(a.StartAgent())
-			p.HealLink()
-			if removal == "drain" {
-				p.maintain(0, "undrain")
-			}
-			p.WaitForWhole()
-			kept.end()
-			aside := p.reportedLoss("a")
-			if strings.Contains(aside, "drained") {
-				t.Errorf("the manual says to delete %s", aside)
-			}
-			if n := lost.lostExactly(aside); n < 20 {
-				t.Errorf("%d writes are listed", n)
-			}
-			kept.complete()
-		})
-	}
-}
-
-// A plain restore on one member makes a cluster of its own at that member's address. The agent
-// treats it as it treats an empty disk, and takes nothing from its member list (P23).
-func TestSnapshotRestoredOnOneMember(t *testing.T) {
-	long(t)
-	for _, c := range []struct {
-		minor string
-		mode  lab.Mode
-		then  string
-	}{{"3.5", lab.External, "clients write first"}, {"3.6", lab.External, "the directory is emptied"},
-		{"3.7", lab.Supervise, "nothing"}} {
-		t.Run(c.minor+"/"+c.then, func(t *testing.T) {
-			t.Parallel()
-			p := forcing(t, c.minor, func(cfg *lab.Config) { cfg.Mode = c.mode })
-			a := p.Site("a")
-			for i := range 1100 { // more revisions than a new cluster has
-				_, err := p.Client("a").Put(p.WaitContext(), "/old", fmt.Sprint(i))
-				p.Must(err)
-			}
-			snapshot := p.snapshot("a")
-			p.Must(a.Kill())
-			p.role("b", "alone")
-			p.Must(os.RemoveAll(a.DataDir))
-			etcdutl, err := lab.Etcdutl(p.WaitContext(), c.minor, io.Discard)
-			p.Must(err)
-			restore := exec.CommandContext(p.WaitContext(), etcdutl, "snapshot", "restore", snapshot, "--data-dir", a.DataDir)
-			if out, err := restore.CombinedOutput(); err != nil {
-				t.Fatalf("%v: %s", err, out)
-			}
-			p.CutLink()
-			wrote := c.then == "clients write first"
-			if wrote {
-				p.Must(a.StartEtcd())
-				lab.Eventually(p, "a write", func(context.Context) error { return p.put("a", "/restored", "x") })
-				p.Must(a.StartAgent())
-			} else {
-				p.Must(a.Start())
-			}
-			p.reason("a", "founded-anew")
-			lab.Until(p, "the stop", func() bool { return p.put("a", "/twok/probe", "x") != nil })
-			if c.then == "the directory is emptied" {
-				p.Must(a.Kill())
-				p.Must(os.RemoveAll(filepath.Join(a.DataDir, "member")))
-				p.Must(a.Start())
-			}
-			p.HealLink()
-			p.WaitForWhole()
-			if notes, err := lossnote.List(a.DataDir); err != nil || (len(notes) == 1) != wrote {
-				t.Fatalf("reports of lost writes: %+v, %v", notes, err)
-			}
-			if wrote {
-				code, out, errs := p.run("lost-writes", "--settings-file", p.installed("a"), "--data-dir", p.reportedLoss("a"))
-				if code != 0 || !strings.Contains(out, "/restored") {
-					t.Errorf("exit %d: %s%s", code, out, errs)
+// forcedAfterTakeover loses the member at site, and then the survivor. With inFlight, the first
+// one has led, and has entries that the survivor never got.
+func (p *incidents) forcedAfterTakeover(site string, inFlight bool) {
+	survivor := lab.Other(site)
+	p.share()
+	for inFlight && !p.hasLongerLog(site) {
+		p.Must(p.Site(survivor).SignalEtcd(syscall.SIGCONT))
+		p.MoveLeader(site)
+		p.WaitForWhole()
+		c := p.Client(site)
+		p.Must(p.Site(survivor).SignalEtcd(syscall.SIGSTOP))
+		ctx, cancel := context.WithTimeout(p.Context(), 150*time.Millisecond)
+		var writers sync.WaitGroup
+		for i := range 8 {
+			writers.Go(func() {
+				if _, err := c.Put(ctx, fmt.Sprint("/in flight/", i), site); err == nil {
+					p.Error("a write was acknowledged without the other member")
 				}
-			}
-		})
-	}
-}
-
-// awaitStarts waits until so many processes of a site's etcd were seen.
-func (p *pair) awaitStarts(site string, n int) {
-	p.Helper()
-	seen := map[int]bool{}
-	lab.Until(p, "the starts of etcd", func() bool {
-		if pid, err := p.Site(site).EtcdPID(); err == nil && pid != 0 {
-			seen[pid] = true
+			})
 		}
-		return len(seen) >= n
-	})
+		writers.Wait()
+		cancel()
+	}
+	p.Must(p.Site(site).Kill())
+	if inFlight {
+		p.Must(p.Site(survivor).Kill())
+		p.Must(p.Site(survivor).Start())
+	}
+	p.role(survivor, "alone")
+	lost := p.putBatch(survivor)
+	p.Must(p.Site(survivor).Kill())
+	p.overrideBy(site, lost)
 }
 
-// reportedLoss waits until twok status names a directory with lost writes, and returns it.
-func (p *pair) reportedLoss(site string) string {
-	p.Helper()
-	dirs, err := filepath.Glob(filepath.Join(p.Site(site).DataDir, "member.set-aside-*"))
+func (p *incidents) hasLongerLog(site string) bool {
+	_, mine := p.logOf(p.memberDir(site, "wal"))
+	_, theirs := p.logOf(p.memberDir(lab.Other(site), "wal"))
+	return mine >= theirs+4
+}
+
+// forcedAfterRollback forces the member at site with a disk from before a takeover and a rejoin.
+func (p *incidents) forcedAfterRollback(site string) {
+	survivor := lab.Other(site)
+	p.share()
+	p.Must(p.Site(site).Kill())
+	old := filepath.Join(p.TempDir(), "member")
+	p.Must(os.CopyFS(old, os.DirFS(p.memberDir(site))))
+	p.role(survivor, "alone")
+	lost := p.putBatch(survivor)
+	p.Must(p.Site(site).Start())
+	p.WaitForWhole()
+	lost = append(lost, p.putBatch(survivor)...)
+	for _, s := range lab.Sites {
+		p.Must(p.Site(s).Kill())
+	}
+	p.Must(os.RemoveAll(p.memberDir(site)))
+	p.Must(os.CopyFS(p.memberDir(site), os.DirFS(old)))
+	p.overrideBy(site, lost)
+}
+
+// overrideBy forces the member at site while both are down, and lets the other one rejoin.
+func (p *incidents) overrideBy(site string, lost []string) {
+	p.Must(p.Site(site).Start())
+	p.force(site, "--data-dir", p.Site(site).DataDir)
+	p.Must(p.Site(lab.Other(site)).Start())
+	rec := p.WaitForWhole()
+	name := fmt.Sprintf("member.set-aside-*-g%d-*", rec.Generation)
+	dirs, err := filepath.Glob(filepath.Join(p.Site(lab.Other(site)).DataDir, name))
 	if err != nil || len(dirs) != 1 {
 		p.Fatalf("set aside: %q, %v", dirs, err)
 	}
-	p.statusSays(site, 1, "MAY BE LOST", dirs[0])
-	return dirs[0]
+	p.overrides = append(p.overrides, override{dirs[0], rec.Fork, lost})
 }
 
-// snapshot saves a snapshot of a site's etcd, and returns its path.
-func (p *pair) snapshot(site string) string {
-	p.Helper()
-	path := filepath.Join(p.TempDir(), "snapshot.db")
-	r, err := p.Client(site).Snapshot(p.WaitContext())
-	p.Must(err)
-	f, err := os.Create(path)
-	p.Must(err)
-	_, err = io.Copy(f, r)
-	p.Must(errors.Join(err, r.Close(), f.Close()))
-	return path
-}
+var replayedKeys = regexp.MustCompile(`(?m)^write 'mod\("([^"]*)"\)`)
 
-// etcd 3.6 is installed just before a planned stop, at a member that was alone under 3.5. It hands
-// over only when its log is no longer exposed (P24, P33).
-func TestHandOverAwaitsTheSnapshot(t *testing.T) {
-	long(t)
-	p := prepare(t, "3.6", func(c *lab.Config) { c.EtcdFlags = []string{"--snapshot-count", "5000"} })
-	program := p.switchable("a", "3.5")
-	p.switchable("b", "3.5")
-	p.Site("a").AgentFlags("--hand-over")
-	p.Must(p.Start(p.WaitContext()))
-	p.WaitForWhole()
-	p.drain("b")
-	p.maintain(0, "undrain")
-	p.WaitForWhole()
-	program.point(lab.Binary(t, "3.6"))
-	p.Site("a").StopAgent()
-	for _, line := range []string{"so that etcd takes a snapshot", "handed over"} {
-		if !p.logContains("a", line) {
-			t.Errorf("the log lacks %q", line)
+// audit deletes every third shared key, and lists each directory by each source. No lost key may be
+// missing, and no script may write another key. With the endpoints and the record or the other log,
+// it writes all that the newest forced claim has given up.
+func (p *incidents) audit() {
+	c := p.Client("a")
+	for three := range slices.Chunk(p.shared, 3) {
+		_, err := c.Delete(p.WaitContext(), three[0])
+		p.Must(err)
+	}
+	for _, o := range p.overrides {
+		for _, source := range [][]string{{"--arbiter", p.Arbiter}, {"--against", p.Site("a").DataDir},
+			{"--against", p.Site("b").DataDir},
+			{"--fork", fmt.Sprintf("%d/%d", o.fork.Index, o.fork.Term)}} {
+			p.auditBy(o, source...)
+			p.auditBy(o, append(source, "--endpoints", p.Site("a").ClientURL)...)
 		}
 	}
+}
+
+func (p *incidents) auditBy(o override, source ...string) {
+	args := append([]string{"lost-writes", "--data-dir", o.dir}, source...)
+	code, out, errs := p.run(append(args, "--json")...)
+	if source[0] == "--against" && code == 32 && strings.Contains(errs, "no request in common") {
+		return // that member has rejoined since, and its log begins with a snapshot
+	}
+	var got lostWrites
+	if err := json.Unmarshal([]byte(out), &got); code != 0 || err != nil {
+		p.Fatalf("%q: status %d, %v; %s%s", args, code, err, out, errs)
+	}
+	var listed, written []string
+	for _, k := range got.Keys {
+		listed = append(listed, string(k.Key))
+		if !k.MayPredateFork && slices.Contains(p.shared, string(k.Key)) {
+			p.Errorf("%q: %s is shared, and is listed without a mark", args, k.Key)
+		}
+	}
+	for _, key := range o.lost {
+		if !slices.Contains(listed, key) {
+			p.Errorf("%q: %s is lost, and is not listed", args, key)
+		}
+	}
+	for _, m := range replayedKeys.FindAllStringSubmatch(p.script(args...), -1) {
+		written = append(written, m[1])
+	}
+	isShared := func(key string) bool { return !slices.Contains(o.lost, key) }
+	isNewest := o.dir == p.overrides[len(p.overrides)-1].dir
+	isExact := isNewest && source[0] != "--fork" && slices.Contains(source, "--endpoints")
+	if slices.ContainsFunc(written, isShared) || isExact && !slices.Equal(written, o.lost) {
+		p.Errorf("%q: the script writes %q, and %q are lost", args, written, o.lost)
+	}
+}
+
+func (p *incidents) script(args ...string) string {
+	code, script, errs := p.run(append(args, "--script")...)
+	if code != 0 {
+		p.Fatalf("%q: status %d, %s", args, code, errs)
+	}
+	return script
+}
+
+// The record still has the claim that the first forced claim overrode, and the second one is made
+// with a log that ends in entries which the survivor never got.
+func TestLostWritesOfSecondForcedClaim(t *testing.T) {
+	long(t)
+	p := &incidents{pair: forcing(t, "3.6")}
+	p.forcedAfterTakeover("b", false)
+	p.forcedAfterTakeover("a", true)
+	p.audit()
+	p.takeover("b") // the record no longer has the end of the forced member's log
+	p.audit()
+
+	count := func() int {
+		resp, err := p.Client("a").Get(p.WaitContext(), "/batch/", clientv3.WithPrefix())
+		p.Must(err)
+		return len(resp.Kvs)
+	}
+	before := count()
+	second := p.overrides[1]
+	etcdctl, err := lab.Etcdctl(p.Context(), "3.7", os.Stderr)
+	p.Must(err)
+	sh := exec.CommandContext(p.Context(), "/bin/sh", "-c",
+		p.script("lost-writes", "--data-dir", second.dir, "--arbiter", p.Arbiter))
+	sh.Env = append(os.Environ(), "ETCDCTL="+etcdctl, "ETCDCTL_ENDPOINTS="+p.Site("a").ClientURL)
+	out, err := sh.CombinedOutput()
+	if added := count() - before; err != nil || added != len(second.lost) {
+		t.Errorf("the script has added %d keys, and %d were lost: %v, %s", added, len(second.lost),
+			err, out)
+	}
+}
+
+// Up to three forced claims between ordinary takeovers, in random order.
+func TestLostWritesOfRandomIncidents(t *testing.T) {
+	long(t)
+	on(t, "3.7", func(t *testing.T, minor string) {
+		p := &incidents{pair: forcing(t, minor)}
+		for len(p.overrides) < 3 {
+			site := lab.Sites[rand.IntN(2)]
+			kind := rand.IntN(4)
+			t.Logf("incident %d at %s", kind, site)
+			switch kind {
+			case 0:
+				p.takeover(site)
+			case 1:
+				p.forcedAfterRollback(site)
+			default:
+				p.forcedAfterTakeover(site, kind == 3)
+			}
+			p.audit()
+		}
+	})
 }
