@@ -25,27 +25,55 @@ const (
 type sickness struct {
 	name    string
 	ailment cluster.Ailment
-	links   string
+	setUp   cluster.Options // the links and the arbiter that the ailment needs
 }
 
 func sicknesses() []sickness {
 	const seed = 1
+	near := cluster.Options{}
+	cities := cluster.Options{Links: "cities"}
+	thin := cluster.Options{Links: "thin"}
+	bloated := cluster.Options{Links: "bloated"}
+	uneven := cluster.Options{Lies: true}
+	sync2s := cluster.SlowSyncs(2 * time.Second)
 	return []sickness{
-		{"sync150ms-follower", cluster.SlowSyncs(150 * time.Millisecond), ""},
-		{"sync500ms-both", cluster.SlowSyncs(500 * time.Millisecond), ""},
-		{"sync2s-leader", cluster.SlowSyncs(2 * time.Second), ""},
-		{"sync2s-follower", cluster.SlowSyncs(2 * time.Second), ""},
-		{"starved-leader", cluster.Starved(seed), ""},
-		{"starved-follower", cluster.Starved(seed), ""},
-		{"starved-both", cluster.Starved(seed), ""},
-		{"card20-leader", cluster.LossySite(network.Loss20), "cities"},
-		{"card40-leader", cluster.LossySite(network.Loss40), "cities"},
-		{"card20-follower", cluster.LossySite(network.Loss20), "cities"},
-		{"card20-both", cluster.LossySite(network.Loss20), "cities"},
-		{"link20-both", cluster.LossyLink(network.Loss20), "cities"},
-		{"full-leader", cluster.FullLink, "thin"},
-		{"full-both", cluster.FullLink, "thin"},
+		{"sync150ms-follower", cluster.SlowSyncs(150 * time.Millisecond), near},
+		{"sync500ms-both", cluster.SlowSyncs(500 * time.Millisecond), near},
+		{"sync2s-leader", sync2s, near},
+		{"sync2s-follower", sync2s, near},
+		{"sync2s+uneven-follower", cluster.Together(sync2s, cluster.UnevenArbiter), uneven},
+		{"starved-leader", cluster.Starved(seed), near},
+		{"starved-follower", cluster.Starved(seed), near},
+		{"starved-both", cluster.Starved(seed), near},
+		{"card20-leader", cluster.LossySite(network.Loss20), cities},
+		{"card40-leader", cluster.LossySite(network.Loss40), cities},
+		{"card20-follower", cluster.LossySite(network.Loss20), cities},
+		{"card20-both", cluster.LossySite(network.Loss20), cities},
+		{"link20-both", cluster.LossyLink(network.Loss20), cities},
+		// Ordinary conditions, in which only a reboot may cost a takeover or the protection.
+		{"full-leader", cluster.FullLink(8), thin},
+		{"full-both", cluster.FullLink(8), thin},
+		{"queue-leader", cluster.FullLink(1), bloated},
+		{"queue-follower", cluster.FullLink(1), bloated},
+		{"queue+reboot-follower", cluster.Together(cluster.FullLink(1), reboot), bloated},
+		{"uneven-both", cluster.UnevenArbiter, uneven},
+		{"busy-both", cluster.BusyCPUs, near},
+		{"busy+reboot-follower", cluster.Together(cluster.BusyCPUs, cluster.BusyCPUs, reboot), near},
 	}
+}
+
+// reboot kills a site when another ailment has taken hold, for long enough to cost a takeover.
+func reboot(ctx context.Context, c *cluster.Cluster, site string) error {
+	if err := sleepUntil(ctx, time.Now().Add(5*time.Second)); err != nil {
+		return err
+	}
+	if err := c.Site(site).Kill(); err != nil {
+		return err
+	}
+	if err := sleepUntil(ctx, time.Now().Add(8*time.Second)); err != nil {
+		return err
+	}
+	return c.Site(site).Start()
 }
 
 var controlSystems = []string{"plain", "three", "released", "twok"}
@@ -71,7 +99,9 @@ func control() Experiment {
 func runControl(ctx context.Context, s *Session, _ int) error {
 	all := sicknesses()
 	sick := all[slices.IndexFunc(all, func(x sickness) bool { return strings.HasPrefix(s.Case, x.name) })]
-	o := cluster.Options{Links: sick.links, TLS: true, Sites: []string{clientSite}}
+	o := sick.setUp
+	o.TLS = true
+	o.Sites = []string{clientSite}
 	switch strings.TrimPrefix(s.Case, sick.name+"-") {
 	case "three":
 		o.Members = 3
@@ -114,13 +144,14 @@ func (s sickness) play(ctx context.Context, c *cluster.Cluster) (map[string]floa
 	}
 	before, _ := acks.read()
 	cure := c.Sicken(ctx, s.ailment, s.sites(leader)...)
-	err = sleepUntil(ctx, time.Now().Add(sickFor))
+	unarmed, err := timeUnarmed(ctx, c, time.Now().Add(sickFor))
 	during, _ := acks.read()
 	if err := errors.Join(err, cure()); err != nil {
 		return nil, err
 	}
 	v := map[string]float64{"rate": float64(during-before) / sickFor.Seconds()}
 	if c.Options.Mode != "bare" {
+		v["unarmed"] = unarmed.Seconds()
 		if err := countTakeovers(ctx, c, s.sites(leader), v); err != nil {
 			return nil, err
 		}
@@ -143,6 +174,29 @@ func (s sickness) play(ctx context.Context, c *cluster.Cluster) (map[string]floa
 		}
 	}
 	return v, nil
+}
+
+// timeUnarmed waits until end, and returns for how long an agent has not said that it is armed.
+func timeUnarmed(ctx context.Context, c *cluster.Cluster, end time.Time) (time.Duration, error) {
+	if c.Options.Mode == "bare" {
+		return 0, sleepUntil(ctx, end)
+	}
+	isUnarmed := func(site string) bool {
+		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+		defer cancel()
+		h, err := c.Site(site).Health(ctx)
+		return err != nil || !h.Armed // an agent that is down protects nothing
+	}
+	var unarmed time.Duration
+	for last := time.Now(); last.Before(end); last = time.Now() {
+		if err := sleepUntil(ctx, last.Add(100*time.Millisecond)); err != nil {
+			return 0, err
+		}
+		if slices.ContainsFunc(lab.Sites[:], isUnarmed) {
+			unarmed += time.Since(last)
+		}
+	}
+	return unarmed, nil
 }
 
 // writeToEach starts two clients for each member, at a third place.
@@ -233,6 +287,9 @@ func controlCell(s Summary, name string) string {
 	}
 	if sum["takeovers"] > 0 {
 		text += fmt.Sprintf(", %.2g ×", sum["takeovers"]/n)
+	}
+	if sum["unarmed"] > 0 {
+		text += fmt.Sprintf(", unarmed for %.1f s", sum["unarmed"]/n)
 	}
 	if sum["sick_won"] > 0 {
 		text += fmt.Sprintf(", the sick site won %.0f of %.0f", sum["sick_won"], sum["takeovers"])

@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -25,7 +26,8 @@ const (
 	Released Program = "released" // the last release
 )
 
-const lastRelease = "1f9d1e5"
+// lastRelease is the commit of Released, unless releaseVariable names another one.
+const lastRelease, releaseVariable = "54accbd", "TWOK_BENCH_RELEASE"
 
 // env hands the path on to the program in its namespaces.
 func (p Program) env() string { return "TWOK_EXPERIMENT_" + strings.ToUpper(string(p)) }
@@ -93,7 +95,7 @@ func Prepare(ctx context.Context, es []Experiment, versions []string, log io.Wri
 
 func (p Program) build(ctx context.Context, path string) error {
 	if p == Released {
-		path, err := lab.ReleasedProgram(ctx, lastRelease)
+		path, err := lab.ReleasedProgram(ctx, cmp.Or(os.Getenv(releaseVariable), lastRelease))
 		return errors.Join(err, os.Setenv(p.env(), path))
 	}
 	var flags []string

@@ -55,7 +55,7 @@ func sick() []Fault {
 				o.Links = "thin"
 			},
 			Run: func(ctx context.Context, s *Stage) error {
-				return s.whileSick(ctx, cluster.FullLink, 1, func(ctx context.Context) error {
+				return s.whileSick(ctx, cluster.FullLink(8), 1, func(ctx context.Context) error {
 					return errors.Join(s.Wait(ctx, 12*time.Second), s.Writes(ctx, 20))
 				})
 			},

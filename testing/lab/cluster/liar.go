@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"strconv"
@@ -44,11 +45,13 @@ const (
 	Silent Lie = "took a claim of one site and did not answer"
 	// Slow: each call of one site takes slowCall.
 	Slow Lie = "answered one site slowly"
+	// Uneven: each call of both sites takes up to unevenCall longer.
+	Uneven Lie = "answered unevenly"
 	// Lossy: one site's first claim, and every other read of that site, get no answer and have no effect.
 	Lossy Lie = "lost calls of one site"
 )
 
-const slowCall = 1400 * time.Millisecond
+const slowCall, unevenCall = 1400 * time.Millisecond, 500 * time.Millisecond
 
 // claimHoldTimeout is the longest time that TakesAll holds a claim. It is shorter than an agent's
 // timeout for a swap when claim-after is LiarClaimAfter.
@@ -182,6 +185,8 @@ func (l *Liar) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch l.delayOrDrop(r, site, body) {
 	case Slow:
 		time.Sleep(slowCall)
+	case Uneven:
+		time.Sleep(rand.N(unevenCall))
 	case Lossy:
 		<-r.Context().Done()
 		panic(http.ErrAbortHandler)
@@ -205,11 +210,12 @@ func (l *Liar) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// delayOrDrop returns Slow or Lossy if this call is to be delayed or dropped, and otherwise Honest.
+// delayOrDrop returns the lie that delays or drops this call, and otherwise Honest.
 func (l *Liar) delayOrDrop(r *http.Request, site string, body []byte) Lie {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
+	case l.lie == Uneven && site != "":
 	case site != l.target || r.URL.Path != l.pair:
 		return Honest
 	case l.lie == Slow:

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"sync"
@@ -125,9 +126,50 @@ func (c *Cluster) cutUntil(ctx context.Context, rules []network.Rule) error {
 	return c.HealAll()
 }
 
-// FullLink sends all that it can to the other member's site, over eight connections, as a backup
+// BusyCPUs runs four processes for each CPU that do nothing but compute. All sites share the CPUs.
+func BusyCPUs(ctx context.Context, _ *Cluster, site string) error {
+	return atOnce(slices.Repeat([]string{site}, 4*runtime.NumCPU()), func(string) error {
+		err := exec.CommandContext(ctx, "sh", "-c", "while :; do :; done").Run()
+		if ctx.Err() != nil {
+			return nil
+		}
+		return fmt.Errorf("keep a CPU busy: the loop has ended: %w", err)
+	})
+}
+
+// UnevenArbiter makes each call of both sites take up to 500 ms longer. It needs Options.Lies.
+func UnevenArbiter(ctx context.Context, c *Cluster, _ string) error {
+	if c.Liar == nil {
+		return errors.New("this arbiter cannot be made uneven: set Options.Lies")
+	}
+	c.Liar.SetLie(Uneven, "")
+	<-ctx.Done()
+	c.Liar.SetLie(Honest, "")
+	return nil
+}
+
+// Together has all of these ailments at once.
+func Together(ailments ...Ailment) Ailment {
+	return func(ctx context.Context, c *Cluster, site string) error {
+		errs := make([]error, len(ailments))
+		var g sync.WaitGroup
+		for i, a := range ailments {
+			g.Go(func() { errs[i] = a(ctx, c, site) })
+		}
+		g.Wait()
+		return errors.Join(errs...)
+	}
+}
+
+// FullLink sends all that it can to the other member's site, over so many connections, as a backup
 // does. It needs Options.Links with a rate.
-func FullLink(ctx context.Context, c *Cluster, site string) error {
+func FullLink(connections int) Ailment {
+	return func(ctx context.Context, c *Cluster, site string) error {
+		return c.fillLink(ctx, site, connections)
+	}
+}
+
+func (c *Cluster) fillLink(ctx context.Context, site string, connections int) error {
 	if c.Options.Links == "" {
 		return errors.New("a link without a rate cannot be filled: set Options.Links")
 	}
@@ -137,7 +179,7 @@ func FullLink(ctx context.Context, c *Cluster, site string) error {
 		return err
 	}
 	defer sink.Close()
-	return atOnce(slices.Repeat([]string{site}, 8), func(site string) error {
+	return atOnce(slices.Repeat([]string{site}, connections), func(site string) error {
 		out, err := c.net.Dial(ctx, site, sink.Addr().String())
 		if err != nil {
 			return err

@@ -14,6 +14,8 @@ type Link struct {
 	Jitter time.Duration // each packet is up to so much earlier or later, but none overtakes another
 	Loss   float64       // the share of packets that are dropped at random
 	Rate   int           // in bits a second; zero: no limit
+	// Queue is how much a link with a rate holds before it drops packets; zero: usualQueue.
+	Queue time.Duration
 }
 
 // Profile gives the link from one site to another.
@@ -25,6 +27,9 @@ var profiles = map[string]Profile{
 	"cities": cities,
 	"far":    func(string, string) Link { return Link{Delay: 100 * time.Millisecond, Rate: hundredMbit} },
 	"thin":   func(string, string) Link { return Link{Delay: 10 * time.Millisecond, Rate: 4e6} },
+	"bloated": func(string, string) Link {
+		return Link{Delay: 10 * time.Millisecond, Rate: 20e6, Queue: time.Second}
+	},
 	"lossy": func(string, string) Link {
 		return Link{Delay: 50 * time.Millisecond, Jitter: 10 * time.Millisecond, Loss: 0.02, Rate: hundredMbit}
 	},

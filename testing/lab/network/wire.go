@@ -1,12 +1,13 @@
 package network
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"time"
 )
 
-// queueTime is how much a link with a rate queues before it drops packets, as a router's buffer does.
-const queueTime = 100 * time.Millisecond
+// usualQueue is the buffer of an ordinary router.
+const usualQueue = 100 * time.Millisecond
 
 // wire is one direction of a link. It works out when each packet arrives.
 type wire struct {
@@ -20,7 +21,7 @@ func (w *wire) send(now time.Time, size int) (time.Time, bool) {
 	if w.free.Before(now) {
 		w.free = now
 	}
-	if w.free.Sub(now) > queueTime {
+	if w.free.Sub(now) > cmp.Or(w.Queue, usualQueue) {
 		return time.Time{}, false
 	}
 	if w.Rate > 0 {

@@ -50,4 +50,8 @@ func TestWire(t *testing.T) {
 	if got, last := len(full), full[len(full)-1]; got < 50_000 || got > 52_000 || last < 199*time.Millisecond || last > 201*time.Millisecond {
 		t.Errorf("at twice the rate %d of %d packets arrive, the last after %v: want half, behind a full queue", got, packets, last)
 	}
+	bloated := send(profiles["bloated"]("a", "b"), 4_000)
+	if last := bloated[len(bloated)-1]; last.Round(10*time.Millisecond) != 1010*time.Millisecond {
+		t.Errorf("behind a queue of 1 s the last packet arrives after %v", last)
+	}
 }
