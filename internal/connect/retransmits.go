@@ -8,23 +8,30 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Retransmits returns how many packets TCP has repeated on a connection, or zero if it cannot say.
-func Retransmits(conn net.Conn) (count uint32) {
+// Packets are TCP's counts of what one end of a connection has sent.
+type Packets struct {
+	Repeated   uint32
+	Duplicates uint32 // the repeated ones that the other end had received already
+	InFlight   uint32
+}
+
+// PacketsOf returns the counts of a connection, or zeros if TCP cannot say.
+func PacketsOf(conn net.Conn) (sent Packets) {
 	if secure, ok := conn.(*tls.Conn); ok {
 		conn = secure.NetConn()
 	}
 	socket, ok := conn.(syscall.Conn)
 	if !ok {
-		return 0
+		return sent
 	}
 	raw, err := socket.SyscallConn()
 	if err != nil {
-		return 0
+		return sent
 	}
 	_ = raw.Control(func(fd uintptr) { // it fails if the connection is closed
 		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-			count = info.Total_retrans
+			sent = Packets{info.Total_retrans, info.Dsack_dups, info.Unacked}
 		}
 	})
-	return count
+	return sent
 }

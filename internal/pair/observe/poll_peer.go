@@ -116,7 +116,7 @@ func (p *Poller) hasTrouble() bool {
 	// The version waits for two syncs at most, and a leader lasts only if each takes less than its
 	// election timeout.
 	hangs := time.Since(p.other.lastVersion) > 2*p.cfg.Election+IdleTicks*p.cfg.Tick
-	return !p.obs.PeerReachable || hangs || v.link.Suspect() ||
+	return !p.obs.PeerReachable || hangs || v.link.Erratic() ||
 		v.elections.Frequent(time.Now(), p.cfg.Election)
 }
 
@@ -130,8 +130,9 @@ func (p *Poller) testQuorum(ctx context.Context) {
 		return
 	}
 	q.Asked(time.Now())
+	timeout := p.cfg.Election + p.readDelay()
 	p.alone(&p.vitals.quorumBusy, func() {
-		ctx, cancel := context.WithTimeout(ctx, p.cfg.Election)
+		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		_, err := p.cfg.Local.MemberList(ctx)
 		p.mu.Lock()
@@ -143,11 +144,15 @@ func (p *Poller) testQuorum(ctx context.Context) {
 	})
 }
 
+// readDelay is what the link alone may add to a linearizable read. A follower's read takes two round
+// trips, and may wait for an earlier read. p.mu is held.
+func (p *Poller) readDelay() time.Duration { return 4 * p.vitals.link.Delay() }
+
 // stalled is Obs.Stalled. p.mu is held.
 func (p *Poller) stalled(now time.Time) bool {
 	grace := p.cfg.Election/10 + 3*p.other.roundTrips.RoundTrip()
 	if p.other.readsWork {
 		grace = p.cfg.Election
 	}
-	return p.vitals.quorum.Stalled(now, grace, p.cfg.Election)
+	return p.vitals.quorum.Stalled(now, max(grace, p.readDelay()), p.cfg.Election)
 }

@@ -2,18 +2,13 @@ package observe
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net"
-	"net/http/httptrace"
 	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
-	"twok/internal/connect"
 	"twok/internal/daemon/check"
-	etcdapi "twok/internal/etcd/api"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/vitals"
@@ -42,7 +37,8 @@ type vitalSigns struct {
 
 	troubledAt, diskReadAt time.Time
 	// workedAt is when the pair last had no outage. unevenAt is when it last had one in which the
-	// other member still answered. That shows a lossy link sooner than the few probes that it allows.
+	// other member still answered, over a link that may lose packets. That shows a lossy link sooner
+	// than the few probes that it allows.
 	workedAt, unevenAt time.Time
 	// answeredAt is when the local etcd answered its last probe. Zero: it was not asked, or was down.
 	answeredAt time.Time
@@ -100,7 +96,7 @@ func (p *Poller) sickness(now time.Time) sickness {
 	case lossySite:
 		s.Slow = Slow{SlowNetwork, "this site loses packets to the other member and to the arbiter"}
 	case s.lossyLink && !diskStalls:
-		s.Slow = Slow{SlowLink, "the link to the other member loses packets, or that member stalls"}
+		s.Slow = Slow{SlowLink, "the link to the other member loses packets"}
 	case v.disk.Sync() >= slowSync:
 		took := v.disk.Sync().Round(10 * time.Millisecond)
 		s.Slow = Slow{SlowDisk, fmt.Sprintf("the disk takes %v for each sync of etcd's WAL", took)}
@@ -159,7 +155,7 @@ func (p *Poller) testCalls(ctx context.Context, now time.Time) {
 	if p.obs.Etcd != failover.EtcdNoLeader && !p.stalled(now) || p.obs.Voters.Count != 2 {
 		v.workedAt = now
 	}
-	urgent := p.other.lastContact.After(v.workedAt)
+	urgent := p.other.lastContact.After(v.workedAt) && v.link.MayLose()
 	if urgent {
 		v.unevenAt = now
 	}
@@ -180,47 +176,6 @@ func (p *Poller) InDoubt() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.hasTrouble()
-}
-
-// probeLink asks the other member for an answer that needs neither its disk nor its Raft.
-func (p *Poller) probeLink(ctx context.Context, urls []string) {
-	p.alone(&p.vitals.linkBusy, func() {
-		call, cancel := context.WithTimeout(ctx, MemberTimeout/2)
-		defer cancel()
-		sample, _, err := etcdapi.First(call, urls, p.sampleLink)
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		switch now := time.Now(); {
-		case err == nil:
-			p.vitals.link.Answered(now, sample.took, p.cfg.stall(), sample.repeated)
-			p.other.lastContact = now
-			p.other.readsWork = false
-		case errors.Is(call.Err(), context.DeadlineExceeded):
-			p.vitals.link.Missed(now)
-		}
-	})
-}
-
-// linkSample leaves out the time for a new connection, which would pass for a stall.
-type linkSample struct {
-	took     time.Duration
-	repeated bool
-}
-
-func (p *Poller) sampleLink(ctx context.Context, url string) (linkSample, error) {
-	var conn net.Conn
-	var connected time.Time
-	var before uint32
-	trace := &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) {
-		conn = got.Conn
-		connected = time.Now()
-		before = 0
-		if got.Reused {
-			before = connect.Retransmits(conn)
-		}
-	}}
-	err := p.cfg.Dialer.Probe(httptrace.WithClientTrace(ctx, trace), url)
-	return linkSample{time.Since(connected), connect.Retransmits(conn) > before}, err
 }
 
 // OnUsualRead notes the time of a read of the record that has opened its own connection.

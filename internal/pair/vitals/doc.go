@@ -8,5 +8,6 @@
 //
 //  1. One event gives no verdict, however long it lasts: a partition, a freeze, or one slow sync.
 //  2. Distance gives none either. An answer is late only beside the fastest recent one.
-//  3. The zero value of each type has measured nothing, and finds nothing.
+//  3. Delay is not loss. A link is lossy only if TCP repeats packets, and no queue explains that.
+//  4. The zero value of each type has measured nothing, and finds nothing.
 package vitals

@@ -42,7 +42,7 @@ func (d *debt) add(late bool, weight, limit int) {
 }
 
 const (
-	// The debt of a link grows if more than one probe in nine is late. A probe has two packets, so
+	// The debt of a link grows if more than one probe in nine loses a packet. A probe has two, so
 	// that is a loss of about 6 %.
 	linkWeight, linkLimit = 8, 100
 	// A link that has not stalled for so long is good enough, however uneven it is.
@@ -51,37 +51,67 @@ const (
 
 // Link is the link to the other member, by probes of which one runs at a time.
 type Link struct {
-	times     fastest
-	debt      debt
-	silent    bool
+	times fastest
+	debt  debt // of the probes that have lost a packet
+	snags debt // of those that have stalled or were repeated, for whatever cause
+	// repeats counts the probes that TCP has repeated for a cause that is still open. TCP also repeats
+	// a packet that only waits in a growing queue, and a later answer tells the two apart.
+	repeats   int
+	silent    bool             // the last probe has timed out, and the silence was counted
+	clean     [2]time.Duration // the times of the last answers without a repeated packet
 	stalledAt time.Time
 }
 
 // Answered takes in how long a probe took on its open connection, and whether TCP has repeated a
-// packet of it. stall is the time that costs Raft its leader. A shorter delay alone may be load.
+// packet of it. stall is the time that costs Raft its leader.
 func (l *Link) Answered(now time.Time, took, stall time.Duration, repeated bool) {
 	l.times.add(took)
-	stalled := took >= max(stall, l.times.lateAfter())
-	late := stalled || repeated
-	if !l.debt.high || stalled {
+	late := took >= l.times.lateAfter()
+	if !l.debt.high || late && took >= stall {
 		l.stalledAt = now
 	}
-	if !l.silent { // else this answer ends a silence, which was counted
-		l.debt.add(late, linkWeight, linkLimit)
-	}
+	l.count(repeated || took >= stall+l.Delay(), repeated)
 	l.silent = false
+	if !late { // there is no queue, so those packets were lost
+		for ; l.repeats > 0; l.repeats-- {
+			l.debt.add(true, linkWeight, linkLimit)
+		}
+	}
+	if !repeated {
+		l.repeats = 0 // if this answer is late, a queue explains them
+		l.debt.add(false, linkWeight, linkLimit)
+		l.clean = [2]time.Duration{l.clean[1], took}
+	}
 }
 
-// Missed takes in a probe that has timed out. Several in a row count as one.
-func (l *Link) Missed(now time.Time) {
-	if !l.silent {
-		l.debt.add(true, linkWeight, linkLimit)
-	}
+// Missed takes in a probe that has timed out, and whether TCP has repeated a packet of it. Several
+// in a row count as one.
+func (l *Link) Missed(now time.Time, repeated bool) {
+	l.count(true, repeated)
 	l.silent = true
 	l.stalledAt = now
 }
 
-// Suspect says whether more probes were late than one break explains.
+func (l *Link) count(snag, repeated bool) {
+	if !l.silent {
+		l.snags.add(snag, linkWeight, linkLimit)
+	}
+	if repeated && (!l.silent || l.repeats == 0) {
+		l.repeats++
+	}
+}
+
+// Erratic says whether more probes have met a snag than one break explains. That is a reason to
+// look closely, and no verdict: the other member may stand still, or a queue may grow.
+func (l *Link) Erratic() bool { return l.snags.amount > linkWeight }
+
+// Delay is the round trip that every packet has at present, with its time in queues.
+func (l *Link) Delay() time.Duration { return min(l.clean[0], l.clean[1]) }
+
+// MayLose says whether there is any recent sign of a lost packet.
+func (l *Link) MayLose() bool { return l.repeats > 0 || l.debt.amount > 0 }
+
+// Suspect says whether more probes have lost packets than one break explains.
 func (l *Link) Suspect() bool { return l.debt.amount > linkWeight }
 
 // Lossy says whether the link loses so many packets that Raft's streams stall.
@@ -94,6 +124,7 @@ func (l *Link) Lossy(now time.Time) bool {
 const callWeight, callLimit = 2, 12
 
 // Calls are this site's reads of the record. Beside a lossy link they show which end is the cause.
+// Alone they show nothing, because a store may be late for reasons of its own.
 type Calls struct {
 	usual  fastest
 	debt   debt

@@ -18,7 +18,7 @@ func (q *Quorum) Asked(now time.Time) {
 	}
 }
 
-// Answered takes in that such a read has ended within an election timeout.
+// Answered takes in that such a read has ended in time.
 func (q *Quorum) Answered() { q.waitingSince = time.Time{} }
 
 // Polled takes in the indexes of etcd's status.

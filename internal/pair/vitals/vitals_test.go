@@ -24,7 +24,7 @@ func lossyShare(roundTrip, jitter time.Duration, loss float64) float64 {
 		}
 		now = now.Add(took + 50*ms)
 		if took >= 2*time.Second {
-			l.Missed(now)
+			l.Missed(now, true)
 		} else {
 			l.Answered(now, took, 750*ms, took > first)
 		}
@@ -53,14 +53,51 @@ func TestWhichLinksAreLossy(t *testing.T) {
 	}
 }
 
+// A queue fills and drains, again and again. While it grows, TCP repeats packets that only wait.
+func TestQueueIsNoLoss(t *testing.T) {
+	var l Link
+	now := epoch
+	probe := func(n int, took time.Duration, repeated bool) {
+		for range n {
+			now = now.Add(took + 50*ms)
+			l.Answered(now, took, 750*ms, repeated)
+			if l.Suspect() || l.Lossy(now) {
+				t.Fatalf("a verdict at %v, after an answer in %v", now.Sub(epoch), took)
+			}
+		}
+	}
+	for _, full := range []int{1, 5, 200} {
+		probe(40, 20*ms, false)
+		for _, took := range []time.Duration{250 * ms, 500 * ms, 1000 * ms, 1020 * ms} {
+			probe(1, took, true)
+		}
+		probe(full, 1020*ms, false)
+	}
+}
+
+// The kernel of a member that stands still acknowledges each packet.
+func TestPauseIsNoLoss(t *testing.T) {
+	var l Link
+	for range 20 {
+		l.Missed(epoch, false)
+		l.Answered(epoch, ms, 750*ms, false)
+		l.Answered(epoch, ms, 750*ms, false)
+		l.Answered(epoch, 1500*ms, 750*ms, false)
+	}
+	if l.MayLose() || l.Delay() != ms || !l.Erratic() {
+		t.Errorf("the other member's pauses are overlooked, or blamed on the link: %+v", l)
+	}
+}
+
 func TestOneEventGivesNoVerdict(t *testing.T) {
 	var l Link
 	l.Answered(epoch, ms, time.Second, false)
 	for range 100 {
-		l.Missed(epoch)
+		l.Missed(epoch, true)
 	}
 	l.Answered(epoch, time.Second, time.Second, true)
-	if l.Suspect() || l.Lossy(epoch) {
+	l.Answered(epoch, ms, time.Second, false)
+	if l.Erratic() || l.Suspect() || l.Lossy(epoch) {
 		t.Error("a partition makes a link lossy")
 	}
 	var p Pauses
