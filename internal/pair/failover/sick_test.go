@@ -38,6 +38,33 @@ func TestOrderOfClaims(t *testing.T) {
 	}
 }
 
+// Being impaired costs the only possible claim claim-after at most, whatever the settings are.
+func TestHandicapIsBounded(t *testing.T) {
+	for _, c := range []struct {
+		headStart, election uint32
+		answers             bool
+		leader, follower    int // how much later they claim
+	}{
+		{2, 2, true, 8, 10}, {10, 2, true, 0, 10}, {2, 10, true, 8, 8},
+		{2, 2, false, 4, 4}, {10, 2, false, 10, 10},
+	} {
+		ticks := func(impaired, led bool) int {
+			return ticksToStop(t, func(s *State) {
+				s.P.HeadStart = c.headStart
+				s.P.ElectionTimeout = c.election
+				s.Obs.Contact = c.answers
+				s.Obs.Impaired = impaired
+				s.WasLeader = led
+			})
+		}
+		for led, want := range map[bool]int{true: c.leader, false: c.follower} {
+			if got := ticks(true, led) - ticks(false, led); got != want {
+				t.Errorf("%+v, former leader %t: %d ticks later", c, led, got)
+			}
+		}
+	}
+}
+
 func TestRejectedRemovals(t *testing.T) {
 	d := Data{Member: idA, Applied: 100, Removed: 2}
 	d.Past.Newest[0] = Change{Gone: true, Index: 90}

@@ -44,7 +44,7 @@ func (m *machine) stepLeaderless() {
 		s.Why = NoLeader
 	case s.Why == None:
 		s.Why = NoLeader
-		if headStarts > 0 && s.PeerLost >= p.ClaimAfter {
+		if m.claimWait(headStarts) > p.ClaimAfter && s.PeerLost >= p.ClaimAfter {
 			// The other agent may be claiming just now. Then etcd need not be stopped here.
 			m.pollRecord(1)
 		}
@@ -121,8 +121,8 @@ func (m *machine) claimIsDue(headStarts uint32) bool {
 		s.flappedFor() >= wait
 }
 
-// claimWait is how long this agent waits for a member that is silent.
-func (m *machine) claimWait(headStarts uint32) uint32 {
+// usualWait is how long the agent of a healthy member waits.
+func (m *machine) usualWait(headStarts uint32) uint32 {
 	wait := m.s.P.ClaimAfter + headStarts*m.s.P.HeadStart
 	if headStarts > 0 {
 		wait += m.s.Obs.ArbiterDelay
@@ -130,18 +130,26 @@ func (m *machine) claimWait(headStarts uint32) uint32 {
 	return wait
 }
 
-// outageWait is how long it bears outages beside a member that answers.
-func (m *machine) outageWait(headStarts uint32) uint32 {
-	return max(m.claimWait(headStarts)+m.s.P.handicap(&m.s.Obs), m.s.P.maxLeaderless())
+// claimWait is how long this agent waits for a member that is silent. Both agents then count from
+// the same moment, so a part of the handicap is enough to order them.
+func (m *machine) claimWait(headStarts uint32) uint32 {
+	o, p := &m.s.Obs, m.s.P
+	return m.usualWait(headStarts) + min(p.handicap(o), p.longestHeadStart(o))
 }
 
-// handicap is how much longer an impaired member waits while the other one still answers at times.
-// The two agents then count different outages, so a head start is too short to order them (P20).
+// outageWait is how long it bears outages beside a member that answers. The two agents then count
+// different outages, so it takes the whole handicap to order them.
+func (m *machine) outageWait(headStarts uint32) uint32 {
+	return max(m.usualWait(headStarts), m.s.P.maxLeaderless()) + m.s.P.handicap(&m.s.Obs)
+}
+
+// handicap is the most that a verdict on health delays a claim. The verdict may be wrong, and this
+// member may be the only one that can claim (P20).
 func (p Params) handicap(o *Obs) uint32 {
 	if !o.Impaired || o.isOlderEtcd() {
 		return 0
 	}
-	return 2 * p.maxLeaderless()
+	return p.ClaimAfter
 }
 
 // longestWait is the most that claimIsDue asks of a timer.
@@ -149,12 +157,7 @@ func (p Params) longestWait(o *Obs) uint32 {
 	return p.maxLeaderless() + p.longestHeadStart(o) + p.handicap(o)
 }
 
-func (p Params) longestHeadStart(o *Obs) uint32 {
-	if o.Impaired {
-		return 3*p.HeadStart + o.ArbiterDelay
-	}
-	return 2*p.HeadStart + o.ArbiterDelay
-}
+func (p Params) longestHeadStart(o *Obs) uint32 { return 2*p.HeadStart + o.ArbiterDelay }
 
 func (o *Obs) isOlderEtcd() bool { return o.Version != 0 && o.Version < o.PeerVersion }
 
@@ -165,15 +168,13 @@ func (p Params) maxLeaderless() uint32 { return max(p.ClaimAfter, 2*p.ElectionTi
 // versions of etcd the older one's agent waits for none, because the older etcd cannot rejoin a
 // newer survivor. Otherwise the former leader's agent waits for none, so that leadership stays
 // where it is. An etcd that was never started with its new program or settings may fail to start,
-// so its agent lets the other one go first, and so does that of an impaired member.
+// so its agent lets the other one go first.
 func (m *machine) headStarts() uint32 {
 	o := &m.s.Obs
 	switch {
 	case o.isOlderEtcd():
 		return 0
-	case o.Impaired && !m.s.WasLeader: // both may be
-		return 3
-	case o.NextStartUntested, o.Impaired:
+	case o.NextStartUntested:
 		return 2
 	case m.s.WasLeader && (o.PeerVersion == 0 || o.Version <= o.PeerVersion):
 		return 0

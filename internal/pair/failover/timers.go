@@ -101,7 +101,7 @@ func (m *machine) advanceTimers() {
 		}
 		s.PeerLost = 0
 	case o.Etcd != EtcdUnreachable || m.hasOrder(): // an order needs no running etcd (P18)
-		s.PeerLost = up(s.PeerLost, p.ClaimAfter+p.longestHeadStart(&o))
+		s.PeerLost = up(s.PeerLost, p.ClaimAfter+p.longestHeadStart(&o)+p.handicap(&o))
 	}
 	if s.HasQuorum() && !o.Learner { // a learner keeps naming a dead leader
 		s.PeerLost = min(s.PeerLost, 4*p.ElectionTimeout) // a leader without contact steps down by then
