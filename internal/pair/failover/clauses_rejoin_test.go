@@ -96,7 +96,7 @@ func rejoinClauses(rec editRecord, list func(func(l *List)) Event, none Obs, min
 
 	// Catching up (P12, F35).
 	equal := func(hold uint32) func(s *State) {
-		return func(s *State) { s.Promotion, s.HoldDown = HashesEqual, hold }
+		return func(s *State) { holdFor(s, hold); s.Promotion = HashesEqual }
 	}
 	watched := tickOf(representative(CatchingUp).Obs)
 	add("held down: a while yet", CatchingUp, equal(3), watched)
@@ -106,7 +106,7 @@ func rejoinClauses(rec editRecord, list func(func(l *List)) Event, none Obs, min
 	add("held down: over", CatchingUp, equal(1), watched)
 	compared := Event{Kind: Compared, Outcome: Done, Equal: true}
 	add("compared: equal", CatchingUp, nil, compared)
-	add("compared: equal, held down for a tick", CatchingUp, func(s *State) { s.HoldDown = 1 }, compared)
+	add("compared: equal, held down for a tick", CatchingUp, func(s *State) { holdFor(s, 1) }, compared)
 	add("compared: equal, paused", CatchingUp, func(s *State) { s.Rec.Pause = true }, compared)
 	add("compared: equal, drained", CatchingUp, func(s *State) { s.Rec.Drain = true }, compared)
 	add("compared: equal, asked before", CatchingUp, func(s *State) { s.Promotion = PromotionPending }, compared)

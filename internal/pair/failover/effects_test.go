@@ -71,9 +71,8 @@ func wear(s *State, tick bool) {
 		s.NoLeader, s.PeerLost, s.PeerBack, s.LossAge = 5, 4, 3, 50
 		s.RecordAge, s.ListAge, s.NoteAge, s.TokenAge = 1, 1, 1, 1
 		s.LocalRetryBackoff, s.StopWait, s.JoinWait, s.EtcdWriteBackoff, s.SwapWait = 1, 2, 3, 4, 5
-		s.HoldDown = 6
 		if s.Phase == CatchingUp {
-			s.HoldDown, s.Promotion = 0, HashesEqual
+			s.Promotion = HashesEqual
 		}
 	}
 }

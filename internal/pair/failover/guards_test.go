@@ -87,7 +87,7 @@ func TestMaintenanceGuards(t *testing.T) {
 		same(t, flag+": the leader reads the record often", s.ArbiterAction, ReadRecord)
 	}
 
-	s := after(CatchingUp, func(s *State) { s.Promotion, s.Rec.Pause, s.HoldDown = HashesEqual, true, 9 }, tick)
+	s := after(CatchingUp, func(s *State) { holdFor(s, 9); s.Promotion, s.Rec.Pause = HashesEqual, true }, tick)
 	same(t, "a learner in a pause and a hold-down", s.Why, Paused)
 
 	over := edited(readOf(recordOf(idB, "theirs")), func(e *Event) { e.PauseOver = true })

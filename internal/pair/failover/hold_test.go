@@ -2,6 +2,12 @@ package failover
 
 import "testing"
 
+// holdFor leaves a learner so many ticks of its hold-down.
+func holdFor(s *State, ticks uint32) {
+	s.RecentLosses = lossesWithoutHold + 1
+	s.LossAge = s.P.holdDown(s.RecentLosses) - ticks
+}
+
 // A return is over when the survivor's list shows a voter. That the own etcd shows no leader for a
 // moment after it is no loss, and does not lengthen the next hold-down.
 func TestHoldDownCountsLosses(t *testing.T) {

@@ -60,6 +60,7 @@ func TestRecordMore(t *testing.T) {
 		t.Error("a record's status and its reason")
 	}
 	begun := State{P: testParams, Persistent: Persistent{LastClaim: own}, View: View{WALCheck: notRun},
+		Rejoin: Rejoin{Excused: true},
 		Timers: Timers{LossAge: 200, RecordAge: 20, ListAge: 3, NoteAge: 30}}
 	if s := New(testParams, own); s != begun {
 		t.Errorf("a new agent's state: %+v", s)
@@ -74,7 +75,7 @@ func TestCounters(t *testing.T) {
 	}
 	limits := []uint32{18, 18, 20, 3, 30, 120, 200}
 	down := func(s *State) []*uint32 {
-		return []*uint32{&s.HoldDown, &s.JoinWait, &s.EtcdWriteBackoff, &s.LocalRetryBackoff, &s.SwapWait, &s.StopWait}
+		return []*uint32{&s.JoinWait, &s.EtcdWriteBackoff, &s.LocalRetryBackoff, &s.SwapWait, &s.StopWait}
 	}
 	for _, c := range []struct{ n, by uint32 }{{0, 1}, {1, 1}, {2, 2}, {math.MaxUint32, math.MaxUint32}} {
 		for from := range uint32(4) {
@@ -287,8 +288,11 @@ func TestHoldDown(t *testing.T) {
 	} {
 		s := representative(Joining)
 		s.P.HoldFirst, s.P.HoldMax, s.RecentLosses, s.SiteAction = c.first, c.most, c.level, AddLearner
-		if s, _ = Step(s, Event{Kind: MemberChanged, Outcome: Done, ID: idC}); s.Phase != Preparing || s.HoldDown != c.want {
-			t.Errorf("%+v: %s, %d", c, s.Phase, s.HoldDown)
+		if s, _ = Step(s, Event{Kind: MemberChanged, Outcome: Done, ID: idC}); s.Phase != Preparing {
+			t.Errorf("%+v: %s", c, s.Phase)
+		}
+		if left := s.P.holdDown(s.RecentLosses) - s.LossAge; left != c.want {
+			t.Errorf("%+v: %d", c, left)
 		}
 	}
 }

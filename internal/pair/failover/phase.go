@@ -102,6 +102,7 @@ func (m *machine) enter(p Phase) {
 // voter, and its own token does not name it yet.
 func (m *machine) countLoss() {
 	s := &m.s
+	s.Excused = s.Excused || s.Rec.Leaving != 0
 	switch {
 	case s.List.Self == ListedVoter && s.Tok.Other(m.self()) == 0:
 	case s.LossAge >= s.P.HoldWindow:
@@ -119,6 +120,7 @@ func (m *machine) endOutage() {
 	s.List = List{}
 	s.Promotion = NotCompared
 	s.OldData = MayBeKept
+	s.Excused = false
 	// The next outage begins without a back-off (P7).
 	s.StopBackoffExponent = 0
 	s.StopWait = 0

@@ -66,7 +66,7 @@ func (s *State) convertTimers(from, to uint64) {
 	for _, ticks := range []*uint32{
 		&s.NoLeader, &s.PeerLost, &s.PeerBack, &s.DownTicks, &s.SectionTicks, &s.BothArmed,
 		&s.RecordAge, &s.ListAge, &s.NoteAge, &s.TokenAge, &s.LossAge,
-		&s.LocalRetryBackoff, &s.StopWait, &s.JoinWait, &s.HashWait, &s.HoldDown, &s.EtcdWriteBackoff,
+		&s.LocalRetryBackoff, &s.StopWait, &s.JoinWait, &s.HashWait, &s.EtcdWriteBackoff,
 		&s.SwapWait, &s.RestartWait,
 		&s.UpdateURLsBackoff, &s.Downtime,
 	} {

@@ -24,6 +24,7 @@ import (
 //	raft S unchecked|agrees|next-differs|differs|beyond-repair  what the agent finds of its Raft (P33)
 //	unsafe S on|off           etcd has --force-new-cluster
 //	busy S on|off             etcd works through its log
+//	impaired S on|off         its disk or its process stalls (P20)
 //	weight S | removed S      S has the higher weight; its hand-over has removed it
 //	next S ACTION HOW… [N]    how the next actions of this kind end, N times, see perform
 //	hold S ACTION | carry S ACTION | go S   an action stays out; it happens now, its answer does not come yet; both (go S ACTION: this one)
@@ -97,7 +98,7 @@ func (w *world) command(cmd string, as []string) error {
 	s := w.site(arg(0))
 	needs := map[string]bool{"arbiter": true, "next": true, "hold": true, "carry": true, "go": true, "kill": true, "start": true, "crash": true,
 		"boot": true, "tail": true, "version": true, "untried": true, "blind": true, "unseen": true, "supervise": true, "snapshot": true, "restore": true, "dup": true, "prefer": true, "purge": true, "segments": true, "store": true, "wipe": true, "drain": true, "hand-over": true, "restarted": true, "on-loss": true,
-		"raft": true, "unsafe": true, "busy": true, "weight": true, "removed": true}
+		"raft": true, "unsafe": true, "busy": true, "impaired": true, "weight": true, "removed": true}
 	if needs[cmd] && s == nil {
 		return fmt.Errorf("%s: which agent?", cmd)
 	}
@@ -127,6 +128,8 @@ func (w *world) command(cmd string, as []string) error {
 		s.unsafe = arg(1) == "on"
 	case "busy":
 		s.busy = arg(1) == "on"
+	case "impaired":
+		s.sick = arg(1) == "on"
 	case "weight":
 		s.preferred, s.other().preferred = true, false
 	case "removed":

@@ -1,6 +1,10 @@
 package failover
 
-import "testing"
+import (
+	"testing"
+
+	"twok/arbiter"
+)
 
 // ticksToStop is how long a member without a leader waits until it stops etcd for a claim.
 func ticksToStop(t *testing.T, edit func(*State)) int {
@@ -63,6 +67,51 @@ func TestHandicapIsBounded(t *testing.T) {
 			}
 		}
 	}
+}
+
+// heldFor is how long a sick learner waits for its promotion, after this voter was lost.
+func heldFor(voter State, silence uint32, rec arbiter.Record) int {
+	o := obsOf(EtcdNoLeader)
+	o.Contact = silence == 0
+	s, _ := Step(voter, Event{Kind: Tick, Ticks: silence, Obs: o})
+	s.Rec = rec
+	m := machine{s: s}
+	m.enter(Lost)
+	m.enter(Joining)
+	m.s.SiteAction = AddLearner
+	s, _ = Step(m.s, Event{Kind: MemberChanged, Outcome: Done, ID: idC})
+	o.LossyLink = true
+	for ticks := 0; ; ticks++ {
+		s.Obs = o
+		if m = (machine{s: s}); m.whyNotPromoted() != NotKeepingUp || ticks == 1000 {
+			return ticks
+		}
+		s, _ = Step(s, Event{Kind: Tick, Obs: o})
+	}
+}
+
+// A sick learner is kept out only if it may have stopped the writes, and only for a back-off.
+func TestSickLearnerIsTried(t *testing.T) {
+	voter := representative(Following)
+	voter.P.HoldFirst = 1
+	voter.Excused = false
+	rec := recordOf(idB, "theirs")
+	same(t, "the writes stopped although the members answered", heldFor(voter, 0, rec), 8)
+	same(t, "a partition", heldFor(voter, voter.P.ClaimAfter, rec), 0)
+	same(t, "a shorter silence", heldFor(voter, voter.P.ClaimAfter-1, rec), 8)
+	rebooted := New(voter.P, Own{})
+	same(t, "a reboot", heldFor(rebooted, 0, rec), 0)
+	rebooted, _ = Step(rebooted, tickOf(voter.Obs))
+	same(t, "a loss long after a reboot", heldFor(rebooted, 0, rec), 8)
+	drained := rec
+	drained.Leaving = idA
+	same(t, "a drain", heldFor(voter, 0, drained), 0)
+
+	m := machine{s: New(voter.P, Own{})}
+	m.finishRejoin()
+	same(t, "it has stopped the writes as soon as it voted", heldFor(m.s, 0, rec), 16)
+	m.s.RecentLosses = 32
+	same(t, "the longest back-off", heldFor(m.s, 0, rec), int(voter.P.HoldMax))
 }
 
 func TestRejectedRemovals(t *testing.T) {

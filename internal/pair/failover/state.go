@@ -49,6 +49,7 @@ type Params struct {
 	// The hold-down delays the promotion of a member that keeps losing (F35). A loss counts if it
 	// comes within HoldWindow of the last rejoin. The fourth in a row waits HoldFirst, and each
 	// further one twice as long, up to HoldMax. A HoldFirst of zero turns this off.
+	// HoldMax must not exceed HoldWindow, because one timer serves both.
 	HoldFirst  uint32
 	HoldMax    uint32
 	HoldWindow uint32
@@ -363,8 +364,8 @@ type Promotion uint8
 // The stages.
 const (
 	NotCompared Promotion = iota
-	// HashesEqual means that the promotion only waits for HoldDown or for the table. That saves
-	// comparisons during the wait. One more follows when the wait ends.
+	// HashesEqual means that the promotion only waits for the hold-down or for the table. That
+	// saves comparisons during the wait. One more follows when the wait ends.
 	HashesEqual
 	// PromotionPending means that it was requested, and no member list was read since. It may have
 	// been applied, so the list is read before anything is repeated (F6).
@@ -402,6 +403,10 @@ type Rejoin struct {
 	// RecentLosses counts the losses in a row that came within HoldWindow of the last rejoin, up to
 	// 32. It sets the length of the hold-down (F35).
 	RecentLosses uint8
+	// Excused says that this member's health was not seen to stop the writes: since it last voted, it
+	// was drained, the other member was silent for claim-after, or this agent has started. Its
+	// symptoms are then only a guess, and do not delay its promotion (P12).
+	Excused bool
 }
 
 // LeaderState is what the agent remembers of its periodic work, most of which it does while its
@@ -504,6 +509,7 @@ func New(p Params, mine Own) State {
 	s := State{P: p}
 	s.LastClaim = mine
 	s.WALCheck = notRun
+	s.Excused = true
 	s.LossAge = p.HoldWindow
 	s.RecordAge = p.RecordIdle
 	s.ListAge = p.ListInterval

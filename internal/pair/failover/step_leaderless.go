@@ -15,6 +15,7 @@ func (m *machine) stepLeaderless() {
 		m.stepBlank()
 		return
 	}
+	s.Excused = s.Excused || s.PeerLost >= p.ClaimAfter
 	headStarts := m.headStarts()
 	s.Why = m.precheckClaim()
 	due := m.claimIsDue(headStarts)

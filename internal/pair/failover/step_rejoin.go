@@ -141,6 +141,7 @@ func (m *machine) forgetUnclaimedRemoval() {
 func (m *machine) finishRejoin() {
 	s := &m.s
 	s.LossAge = 0
+	s.Excused = false
 	s.NewID = 0
 	s.NoLeader = 0
 	s.Promotion = Promoted
@@ -210,7 +211,7 @@ func (m *machine) beginRejoin() {
 	if s.invited() {
 		if m.emit(Action{Kind: Stop, For: ToRejoin}) {
 			s.NewID = l.Leftover
-			s.HoldDown = 0
+			s.LossAge = s.P.HoldWindow // no hold-down
 			m.enter(Preparing)
 		}
 		return
@@ -249,7 +250,7 @@ func (m *machine) onMemberChanged(kind ActionKind) {
 	s := &m.s
 	if kind == AddLearner && m.e.Outcome == Done && m.e.ID != 0 && s.Phase == Joining {
 		s.NewID = m.e.ID
-		s.HoldDown = m.holdDown()
+		s.LossAge = 0 // the hold-down begins
 		if m.emit(Action{Kind: Stop, For: ToRejoin}) {
 			m.enter(Preparing)
 			return
@@ -265,18 +266,22 @@ func (m *machine) onMemberChanged(kind ActionKind) {
 	m.pollList()
 }
 
-// lossesWithoutHold is how many losses within ten minutes do not hold a promotion down.
-const lossesWithoutHold = 3
+const (
+	// lossesWithoutHold is how many losses within ten minutes do not hold a promotion down.
+	lossesWithoutHold = 3
+	// sickLosses are added for a member that has stopped the writes and is still sick. Its first
+	// hold-down is then 40 s, several times the outage that another try may cost.
+	sickLosses = 6
+)
 
-// holdDown is how long promotion waits: 5 s from the fourth loss on, each within ten minutes of the
-// last rejoin, doubling with each (F35).
-func (m *machine) holdDown() uint32 {
-	s := &m.s
-	if s.RecentLosses < lossesWithoutHold {
+// holdDown is how long promotion waits after so many earlier losses: 5 s from the fourth loss on,
+// each within ten minutes of the last rejoin, doubling with each (F35).
+func (p Params) holdDown(losses uint8) uint32 {
+	if losses < lossesWithoutHold {
 		return 0
 	}
-	hold := uint64(s.P.HoldFirst) << (s.RecentLosses - lossesWithoutHold) // by at most 29 bits
-	return uint32(min(hold, uint64(s.P.HoldMax)))
+	hold := uint64(p.HoldFirst) << min(losses-lossesWithoutHold, 32)
+	return uint32(min(hold, uint64(p.HoldMax)))
 }
 
 // onRecordPreparing has the data read, once the record was read under the locks. Its history
@@ -423,19 +428,20 @@ func (m *machine) stepCatchingUp() {
 	}
 }
 
-// whyNotPromoted returns what the promotion waits for, or None. A learner that does not keep up
-// would stop the writes again as a voter (P12). If the promotion waits for this learner's note, a
-// store that does not take it is the cause (P34).
+// whyNotPromoted returns what the promotion waits for, or None. A sick learner that has stopped
+// the writes may do so again, so its hold-down is longer (P12). If the promotion waits for this
+// learner's note, a store that does not take it is the cause (P34).
 func (m *machine) whyNotPromoted() Reason {
 	s := &m.s
+	sick := s.Obs.Impaired || s.Obs.LossyLink
 	switch why := m.refusal(ToBePromoted); {
 	case why != None && why != CatchingUpLog:
 		return why
-	case s.Obs.Impaired || s.Obs.LossyLink:
+	case sick && !s.Excused && s.LossAge < s.P.holdDown(s.RecentLosses+sickLosses):
 		return NotKeepingUp
 	case why == CatchingUpLog:
 		return cmp.Or(s.RecStatus.Reason(), s.SwapWhy, why)
-	case s.HoldDown > 0:
+	case s.LossAge < s.P.holdDown(s.RecentLosses):
 		return HoldDown
 	}
 	return None

@@ -360,7 +360,7 @@ func rows() []row {
 	add("rewritten, unknown", Rewrite, Event{})
 	add("compared, equal", Compare, Event{Outcome: Done, Equal: true})
 	add("compared, equal, held down", Compare, Event{Outcome: Done, Equal: true})
-	rs[len(rs)-1].prep = func(s *State) { s.HoldDown = 5 }
+	rs[len(rs)-1].prep = func(s *State) { holdFor(s, 5) }
 	add("compared, different", Compare, Event{Outcome: Done})
 	add("compared, failed", Compare, Event{Outcome: Failed})
 	add("sampled, done", Sample, Event{Outcome: Done, Position: arbiter.Position{Index: 110, Term: 6}})

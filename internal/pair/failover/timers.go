@@ -29,7 +29,9 @@ type Timers struct {
 	ListAge   uint32 // since the last attempt to read the survivor's member list ended
 	NoteAge   uint32 // since the last periodic write of the record
 	TokenAge  uint32 // since this member took its role, or last began to write the token
-	LossAge   uint32 // since the last rejoin ended; at HoldWindow earlier losses are forgotten
+	// LossAge counts from the addition of a learner, for its hold-down (F35), and again from the end
+	// of its rejoin. At HoldWindow earlier losses are forgotten.
+	LossAge uint32
 
 	// The back-offs count down. The action that each one names waits until it is zero.
 
@@ -47,8 +49,6 @@ type Timers struct {
 	// HashWait delays the next comparison after the hashes differed, because each comparison hashes
 	// the survivor's database.
 	HashWait uint32
-	// HoldDown delays the promotion after frequent losses: the hold-down (F35).
-	HoldDown uint32
 	// EtcdWriteBackoff delays the next token write after one that failed. The steps of a drain and the
 	// check for a copy of a disk, which also go through the local etcd, share it.
 	EtcdWriteBackoff uint32
@@ -133,7 +133,6 @@ func (m *machine) advanceTimers() {
 	s.NoteAge = up(s.NoteAge, p.ConfirmInterval)
 	s.TokenAge = up(s.TokenAge, max(2*p.TokenRenewAfter, p.ListInterval))
 	s.LossAge = up(s.LossAge, p.HoldWindow)
-	s.HoldDown = down(s.HoldDown)
 	s.RestartWait = down(s.RestartWait)
 	s.JoinWait = down(s.JoinWait)
 	s.EtcdWriteBackoff = down(s.EtcdWriteBackoff)

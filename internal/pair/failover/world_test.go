@@ -80,6 +80,7 @@ type etcd struct {
 
 type site struct {
 	joins bool // its etcd is told to join a cluster that exists
+	sick  bool // its agent finds it impaired
 
 	w    *world
 	name string
@@ -414,6 +415,7 @@ func (s *site) obs() Obs {
 	o.Raft, o.Unsafe, o.HandedOver, o.MayStray = s.raft, s.unsafe, s.removed, s.stray
 	o.PeerArmed, _ = s.other().s.Armed()
 	o.PeerPreferred = s.other().preferred
+	o.Impaired = s.sick
 	o.SetSilent(EtcdUnreachable)
 	o.SetToken(e.token(e.commit))
 	o.PeerReachable = w.link && s.other().alive()
