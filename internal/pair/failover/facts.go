@@ -77,6 +77,5 @@ func (c facts) addedByHand() bool {
 
 // peerServes says whether the other member has a quorum, although this voter seems to have none.
 func (v *View) peerServes() bool {
-	down := v.Obs.Etcd == EtcdNoLeader || v.Obs.Etcd == EtcdHasLeader && v.Obs.Stalled
-	return down && v.Obs.PeerReachable && v.List.Self == ListedVoter
+	return v.Obs.isOutage() && v.Obs.PeerReachable && v.List.Self == ListedVoter
 }

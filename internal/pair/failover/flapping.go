@@ -7,27 +7,32 @@ type Flapping struct {
 	// it grows only while the pair is down for more than half of the time.
 	Downtime uint32
 	Outages  uint8 // how many have begun since Downtime was zero, up to Params.FlapThreshold
-	Down     bool  // the last tick was part of an outage, so the next one begins none
 }
 
-// after returns the count after so many ticks with this observation. An agent whose own etcd was
-// restarted begins anew, so that the member that keeps running claims, not the one that crashes.
-func (f Flapping) after(o Obs, restarted bool, ticks uint32, p Params) Flapping {
+// isOutage says whether etcd runs, and nothing can be written.
+func (o *Obs) isOutage() bool {
+	return o.Etcd == EtcdNoLeader || o.Etcd == EtcdHasLeader && o.Stalled
+}
+
+// after returns the count after so many ticks from the observation last to o. An agent whose own
+// etcd was restarted begins anew, so that the member that keeps running claims, not the one that
+// crashes.
+func (f Flapping) after(last, o *Obs, ticks uint32, p Params) Flapping {
+	restarted := o.StartID != last.StartID
 	lone := o.Etcd == EtcdHasLeader && o.Voters.Count == 1
 	switch {
 	case p.FlapThreshold == 0, restarted, lone, o.Learner, o.Etcd == EtcdUnreachable:
 		return Flapping{}
-	case o.Etcd == EtcdNoLeader, o.Etcd == EtcdHasLeader && o.Stalled:
-		if !f.Down {
-			f.Outages = min(f.Outages+1, p.FlapThreshold)
+	case o.isOutage():
+		if !last.isOutage() {
+			f.Outages++
 		}
-		f.Down = true
-		limit := max(2*(p.ClaimAfter+p.HeadStart), p.longestWait(&o)+p.liveGrace())
+		f.Outages = min(max(f.Outages, 1), p.FlapThreshold) // a count may begin within an outage
+		limit := max(2*(p.ClaimAfter+p.HeadStart), p.longestWait(o)+p.liveGrace())
 		f.Downtime = min(f.Downtime+ticks, limit)
 	case f.Downtime <= ticks:
 		return Flapping{}
 	default:
-		f.Down = false
 		f.Downtime -= ticks
 	}
 	return f
@@ -37,8 +42,7 @@ func (f Flapping) after(o Obs, restarted bool, ticks uint32, p Params) Flapping 
 // partition, with the election after it, is subject to claim-after alone. On a lossy link they do,
 // because heartbeats may keep a leader whose appends are stuck.
 func (s *State) flaps() bool {
-	lossy := s.Obs.LossyLink && s.Outages > 0
-	return s.P.FlapThreshold != 0 && (s.Outages >= s.P.FlapThreshold || lossy)
+	return s.Outages > 0 && (s.Outages >= s.P.FlapThreshold || s.Obs.LossyLink)
 }
 
 // LacksQuorum says whether the local etcd runs and can commit nothing. Either it says that it has

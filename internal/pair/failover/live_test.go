@@ -125,7 +125,7 @@ func TestLiveClaim(t *testing.T) {
 func TestLiveClaimEndsFlapping(t *testing.T) {
 	r := liveAt(atCommit)
 	r.P.FlapThreshold = 3
-	r.Flapping = Flapping{Outages: 3, Down: true, Downtime: 2 * (r.P.ClaimAfter + r.P.HeadStart)}
+	r.Flapping = Flapping{Outages: 3, Downtime: 2 * (r.P.ClaimAfter + r.P.HeadStart)}
 	r.saved(afterCommit)
 	if r.tick(); r.Phase != Leaderless {
 		t.Errorf("it claims again: %s", r.Phase)

@@ -71,7 +71,7 @@ func (m *machine) advanceTimers() {
 	if s.Phase == Leading && o.Etcd == EtcdHasLeader && o.Term != s.Obs.Term {
 		s.NoteAge = p.ConfirmInterval // an election, however short, needs a new commit mark (P15)
 	}
-	s.Flapping = s.Flapping.after(o, o.StartID != s.Obs.StartID, n, p)
+	s.Flapping = s.Flapping.after(&s.Obs, &o, n, p)
 	if o.StartID != s.Obs.StartID {
 		s.WALCheck = notRun // another etcd may have another log to work through
 	}
