@@ -144,8 +144,8 @@ func (p *Poller) testQuorum(ctx context.Context) {
 	})
 }
 
-// readDelay is what the link alone may add to a linearizable read. A follower's read takes two round
-// trips, and may wait for an earlier read. p.mu is held.
+// readDelay is what the link alone may add to a linearizable read. A follower's read takes two
+// round trips, and may wait for an earlier read. p.mu is held.
 func (p *Poller) readDelay() time.Duration { return 4 * p.vitals.link.Delay() }
 
 // stalled is Obs.Stalled. p.mu is held.
