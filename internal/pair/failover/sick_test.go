@@ -73,6 +73,7 @@ func TestHandicapIsBounded(t *testing.T) {
 func heldFor(voter State, silence uint32, rec arbiter.Record) int {
 	o := obsOf(EtcdNoLeader)
 	o.Contact = silence == 0
+	o.LossyLink = voter.Obs.LossyLink
 	s, _ := Step(voter, Event{Kind: Tick, Ticks: silence, Obs: o})
 	s.Rec = rec
 	m := machine{s: s}
@@ -99,6 +100,9 @@ func TestSickLearnerIsTried(t *testing.T) {
 	same(t, "the writes stopped although the members answered", heldFor(voter, 0, rec), 8)
 	same(t, "a partition", heldFor(voter, voter.P.ClaimAfter, rec), 0)
 	same(t, "a shorter silence", heldFor(voter, voter.P.ClaimAfter-1, rec), 8)
+	lossy := voter
+	lossy.Obs.LossyLink = true
+	same(t, "silence on a lossy link", heldFor(lossy, voter.P.ClaimAfter, rec), 8)
 	rebooted := New(voter.P, Own{})
 	same(t, "a reboot", heldFor(rebooted, 0, rec), 0)
 	rebooted, _ = Step(rebooted, tickOf(voter.Obs))
@@ -106,6 +110,12 @@ func TestSickLearnerIsTried(t *testing.T) {
 	drained := rec
 	drained.Leaving = idA
 	same(t, "a drain", heldFor(voter, 0, drained), 0)
+
+	learner := representative(Promoting)
+	learner.Excused = true
+	learner.SiteAction = ListMembers
+	learner, _ = Step(learner, Event{Kind: Listed, Outcome: Done, List: joinable()})
+	same(t, "it is lost before it has seen its promotion", learner.Excused, false)
 
 	m := machine{s: New(voter.P, Own{})}
 	m.finishRejoin()

@@ -404,8 +404,8 @@ type Rejoin struct {
 	// 32. It sets the length of the hold-down (F35).
 	RecentLosses uint8
 	// Excused says that this member's health was not seen to stop the writes: since it last voted, it
-	// was drained, the other member was silent for claim-after, or this agent has started. Its
-	// symptoms are then only a guess, and do not delay its promotion (P12).
+	// was drained, a sound link was silent for claim-after, or this agent has started. Its symptoms
+	// are then only a guess, and do not delay its promotion (P12).
 	Excused bool
 }
 

@@ -15,7 +15,7 @@ func (m *machine) stepLeaderless() {
 		m.stepBlank()
 		return
 	}
-	s.Excused = s.Excused || s.PeerLost >= p.ClaimAfter
+	s.Excused = s.Excused || s.PeerLost >= p.ClaimAfter && !o.LossyLink // a clean break
 	headStarts := m.headStarts()
 	s.Why = m.precheckClaim()
 	due := m.claimIsDue(headStarts)

@@ -115,6 +115,8 @@ func (m *machine) onListed() {
 		} else {
 			s.Removed = true
 		}
+		// A learner that is gone was promoted and lost again, before it could read a list.
+		s.Excused = s.Excused && !s.Phase.isLearner()
 		m.beginRejoin()
 	}
 }
