@@ -268,6 +268,7 @@ func init() {
 			p := &w.sites[a[0]].a.st.P
 			p.MinRun, p.MaxRun = uint32(a[1]), uint32(a[1])
 		}},
+		"hold":    {1, 0, nil, func(w *world, a []int) { w.holdSickFor(uint32(a[0])) }},
 		"hasty":   {1, 0, nil, func(w *world, a []int) { w.sites[a[0]].hasty = true }},
 		"refound": {1, 0, nil, func(w *world, a []int) { w.refound(w.sites[a[0]]) }},
 		"skew":    {2, 0, nil, func(w *world, a []int) { w.setCut(a[0], a[1], true) }},

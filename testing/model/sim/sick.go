@@ -28,6 +28,16 @@ func (s *site) fallSick(a ailment, ticks int) {
 	}
 }
 
+// holdSickFor sets the hold-down of the running agents, so that a sick learner waits for so long.
+func (w *world) holdSickFor(ticks uint32) {
+	for _, s := range w.sites[:2] {
+		p := &s.a.st.P
+		p.HoldFirst = ticks / 8
+		p.HoldMax = ticks
+		p.HoldWindow = 2 * ticks
+	}
+}
+
 // suffer begins and ends the stalls. None of them lasts for claim-after.
 func (w *world) suffer() {
 	for _, s := range w.sites[:2] {

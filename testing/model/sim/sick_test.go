@@ -7,13 +7,14 @@ import (
 	"testing"
 )
 
-// A sick site or link costs one takeover, which the healthy site wins, whichever site has led.
+// A sick site or link costs one takeover in each hold-down. The healthy site wins it, whichever
+// site has led.
 func TestHealthySiteWinsOnce(t *testing.T) {
 	worseWithout := 0
 	for _, seed := range calmSeeds(6, true) {
 		for _, a := range []ailment{lossyLink, lossyCard, starved} {
 			for sick := range 2 {
-				story := fmt.Sprintf("whole 400 60:sick,%d,%d,400", sick, a)
+				story := fmt.Sprintf("whole 400 50:hold,400 60:sick,%d,%d,400", sick, a)
 				right := func(r result) bool {
 					return r.generation == 2 && r.leads && (a == lossyLink || r.leader != sick)
 				}
@@ -32,6 +33,16 @@ func TestHealthySiteWinsOnce(t *testing.T) {
 	}
 	if worseWithout == 0 {
 		t.Error("the stories end as well with agents that notice nothing")
+	}
+}
+
+// A member that stays sick is tried again after its hold-down, and so costs another takeover.
+func TestSickMemberIsTriedAgain(t *testing.T) {
+	for _, seed := range calmSeeds(4, true) {
+		const story = "whole 800 50:hold,80 60:sick,1,2,800"
+		if r := tell(t, seed, story); r.generation < 3 || r.generation > 11 || r.end != "whole" {
+			t.Errorf("seed %d: generation %d, and it ends %s", seed, r.generation, r.end)
+		}
 	}
 }
 
