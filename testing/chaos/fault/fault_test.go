@@ -76,7 +76,7 @@ func TestCatalogue(t *testing.T) {
 func TestCheckClaims(t *testing.T) {
 	without := []string{"blip", "cut-large", "loss", "flap", "cut-unclaimed", "etcd-kill", "etcd-term", "etcd-hiccup", "both-down", "chaos", "disk-full", "F3", "F4", "F33",
 		"step-wake-restart-before", "step-wake-restart-after", "sick-disk", "sick-full-link",
-		"sick-process", "sick-network"} // at one site these two check their claim themselves
+		"sick-queue", "sick-process", "sick-network"} // at one site the last two check their claim themselves
 	for _, f := range All() {
 		free := slices.Contains(without, f.Name) || f.Misleads || f.Needs.Takeover == Live
 		if free != (f.Claims == 0) {

@@ -15,7 +15,8 @@ import (
 func sick() []Fault {
 	allRoles := []string{Leader, Follower, Pair}
 	installed := func(o *cluster.Options) {
-		o.Real, o.AgentFlags = true, append(o.AgentFlags, "--claim-after", "5s")
+		o.Real = true
+		o.AgentFlags = append(o.AgentFlags, "--claim-after", "5s", "--hold-down", "5s")
 	}
 	return []Fault{
 		{
@@ -58,6 +59,28 @@ func sick() []Fault {
 				return s.whileSick(ctx, cluster.FullLink(8), 1, func(ctx context.Context) error {
 					return errors.Join(s.Wait(ctx, 12*time.Second), s.Writes(ctx, 20))
 				})
+			},
+		},
+		{
+			Name: "sick-queue", Roles: []string{Leader, Follower}, Needs: Needs{Namespaces: true},
+			About: "a backup fills a queue of 1 s between the members: armed while etcd has a leader",
+			Prepare: func(o *cluster.Options) {
+				installed(o)
+				o.Links = "bloated"
+			},
+			Run: func(ctx context.Context, s *Stage) error {
+				return s.whileSick(ctx, cluster.FullLink(1), 1, s.staysArmed)
+			},
+		},
+		{
+			Name: "sick-learner", Roles: []string{Leader, Follower}, Claims: 1,
+			About: "etcd keeps standing still: its learner is kept out, and then tried again",
+			Prepare: func(o *cluster.Options) {
+				installed(o)
+				o.AgentFlags = append(o.AgentFlags, "--hold-down", "3s")
+			},
+			Run: func(ctx context.Context, s *Stage) error {
+				return s.whileSick(ctx, cluster.Starved(s.Rand.Uint64()), 2, s.learnerIsTried)
 			},
 		},
 	}
@@ -121,4 +144,61 @@ func (s *Stage) learnerWaits(ctx context.Context) error {
 		return err
 	}
 	return s.WaitForReason(ctx, lab.Other(rec.Survivor.Name), "not-keeping-up")
+}
+
+// staysArmed watches for long enough for TCP to fill the queue. A packet that the full queue drops
+// can cost etcd its leader, and from then on nothing is expected.
+func (s *Stage) staysArmed(ctx context.Context) error {
+	first, err := s.Site(s.Target).Status(ctx)
+	if err != nil {
+		return err
+	}
+	for end := time.Now().Add(50 * time.Second); time.Now().Before(end); {
+		complaint := s.checkArmedAndSound(ctx)
+		for _, site := range lab.Sites {
+			now, err := s.Site(site).Status(ctx)
+			if err != nil {
+				return err
+			}
+			if now.Leader == 0 || now.RaftTerm != first.RaftTerm {
+				s.Note("the etcd of %s has lost its leader", site)
+				return nil
+			}
+		}
+		if err := errors.Join(complaint, s.Wait(ctx, 100*time.Millisecond)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Stage) checkArmedAndSound(ctx context.Context) error {
+	for _, site := range lab.Sites {
+		h, err := s.Site(site).Health(ctx)
+		if err != nil {
+			return err
+		}
+		if !h.Armed || h.Slow.Cause == "link" {
+			return fmt.Errorf("etcd has kept its leader, and %s is %s, slow: %+v", site, h, h.Slow)
+		}
+	}
+	return nil
+}
+
+func (s *Stage) learnerIsTried(ctx context.Context) error {
+	if err := s.learnerWaits(ctx); err != nil {
+		return err
+	}
+	kept, err := s.Record(ctx)
+	if err != nil {
+		return err
+	}
+	return lab.Retry(ctx, "wait until the sick learner votes", func(ctx context.Context) error {
+		rec, err := s.Record(ctx)
+		// It may stop the writes again before the pair is whole.
+		if err == nil && rec.Generation == kept.Generation && rec.WholeGeneration != rec.Generation {
+			err = errors.New("the survivor is still alone")
+		}
+		return err
+	})
 }

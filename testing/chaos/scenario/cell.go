@@ -129,6 +129,7 @@ var defaultFaults = []string{
 	"power-step-return-all-xfs", "power-loss-all-ext4", "power-claimed-xfs", "power-appended-ext4",
 	"disk-frozen-xfs", "disk-read-only-ext4", "disk-errors-xfs",
 	"sick-process", "sick-disk", "sick-network", "sick-link", "sick-full-link",
+	"sick-queue", "sick-learner",
 }
 
 // Default is what make test-safety plays. Roles, versions, arbiters and modes go round. The apiserver is not among
