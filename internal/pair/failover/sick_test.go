@@ -1,6 +1,10 @@
 package failover
 
-import "testing"
+import (
+	"testing"
+
+	"twok/arbiter"
+)
 
 // ticksToStop is how long a member without a leader waits until it stops etcd for a claim.
 func ticksToStop(t *testing.T, edit func(*State)) int {
@@ -36,6 +40,88 @@ func TestOrderOfClaims(t *testing.T) {
 		}
 		before = ticks
 	}
+}
+
+// Being impaired costs the only possible claim claim-after at most, whatever the settings are.
+func TestHandicapIsBounded(t *testing.T) {
+	for _, c := range []struct {
+		headStart, election uint32
+		answers             bool
+		leader, follower    int // how much later they claim
+	}{
+		{2, 2, true, 8, 10}, {10, 2, true, 0, 10}, {2, 10, true, 8, 8},
+		{2, 2, false, 4, 4}, {10, 2, false, 10, 10},
+	} {
+		ticks := func(impaired, led bool) int {
+			return ticksToStop(t, func(s *State) {
+				s.P.HeadStart = c.headStart
+				s.P.ElectionTimeout = c.election
+				s.Obs.Contact = c.answers
+				s.Obs.Impaired = impaired
+				s.WasLeader = led
+			})
+		}
+		for led, want := range map[bool]int{true: c.leader, false: c.follower} {
+			if got := ticks(true, led) - ticks(false, led); got != want {
+				t.Errorf("%+v, former leader %t: %d ticks later", c, led, got)
+			}
+		}
+	}
+}
+
+// heldFor is how long a sick learner waits for its promotion, after this voter was lost.
+func heldFor(voter State, silence uint32, rec arbiter.Record) int {
+	o := obsOf(EtcdNoLeader)
+	o.Contact = silence == 0
+	o.LossyLink = voter.Obs.LossyLink
+	s, _ := Step(voter, Event{Kind: Tick, Ticks: silence, Obs: o})
+	s.Rec = rec
+	m := machine{s: s}
+	m.enter(Lost)
+	m.enter(Joining)
+	m.s.SiteAction = AddLearner
+	s, _ = Step(m.s, Event{Kind: MemberChanged, Outcome: Done, ID: idC})
+	o.LossyLink = true
+	for ticks := 0; ; ticks++ {
+		s.Obs = o
+		if m = (machine{s: s}); m.whyNotPromoted() != NotKeepingUp || ticks == 1000 {
+			return ticks
+		}
+		s, _ = Step(s, Event{Kind: Tick, Obs: o})
+	}
+}
+
+// A sick learner is kept out only if it may have stopped the writes, and only for a back-off.
+func TestSickLearnerIsTried(t *testing.T) {
+	voter := representative(Following)
+	voter.P.HoldFirst = 1
+	voter.Excused = false
+	rec := recordOf(idB, "theirs")
+	same(t, "the writes stopped although the members answered", heldFor(voter, 0, rec), 8)
+	same(t, "a partition", heldFor(voter, voter.P.ClaimAfter, rec), 0)
+	same(t, "a shorter silence", heldFor(voter, voter.P.ClaimAfter-1, rec), 8)
+	lossy := voter
+	lossy.Obs.LossyLink = true
+	same(t, "silence on a lossy link", heldFor(lossy, voter.P.ClaimAfter, rec), 8)
+	rebooted := New(voter.P, Own{})
+	same(t, "a reboot", heldFor(rebooted, 0, rec), 0)
+	rebooted, _ = Step(rebooted, tickOf(voter.Obs))
+	same(t, "a loss long after a reboot", heldFor(rebooted, 0, rec), 8)
+	drained := rec
+	drained.Leaving = idA
+	same(t, "a drain", heldFor(voter, 0, drained), 0)
+
+	learner := representative(Promoting)
+	learner.Excused = true
+	learner.SiteAction = ListMembers
+	learner, _ = Step(learner, Event{Kind: Listed, Outcome: Done, List: joinable()})
+	same(t, "it is lost before it has seen its promotion", learner.Excused, false)
+
+	m := machine{s: New(voter.P, Own{})}
+	m.finishRejoin()
+	same(t, "it has stopped the writes as soon as it voted", heldFor(m.s, 0, rec), 16)
+	m.s.RecentLosses = 32
+	same(t, "the longest back-off", heldFor(m.s, 0, rec), int(voter.P.HoldMax))
 }
 
 func TestRejectedRemovals(t *testing.T) {

@@ -29,7 +29,9 @@ type Timers struct {
 	ListAge   uint32 // since the last attempt to read the survivor's member list ended
 	NoteAge   uint32 // since the last periodic write of the record
 	TokenAge  uint32 // since this member took its role, or last began to write the token
-	LossAge   uint32 // since the last rejoin ended; at HoldWindow earlier losses are forgotten
+	// LossAge counts from the addition of a learner, for its hold-down (F35), and again from the end
+	// of its rejoin. At HoldWindow earlier losses are forgotten.
+	LossAge uint32
 
 	// The back-offs count down. The action that each one names waits until it is zero.
 
@@ -45,8 +47,6 @@ type Timers struct {
 	// JoinWait delays the next step of a rejoin after one that failed. Each of them costs the survivor
 	// a membership change, or a hash of its database.
 	JoinWait uint32
-	// HoldDown delays the promotion after frequent losses: the hold-down (F35).
-	HoldDown uint32
 	// EtcdWriteBackoff delays the next token write after one that failed. The steps of a drain and the
 	// check for a copy of a disk, which also go through the local etcd, share it.
 	EtcdWriteBackoff uint32
@@ -69,7 +69,7 @@ func (m *machine) advanceTimers() {
 	if s.Phase == Leading && o.Etcd == EtcdHasLeader && o.Term != s.Obs.Term {
 		s.NoteAge = p.ConfirmInterval // an election, however short, needs a new commit mark (P15)
 	}
-	s.Flapping = s.Flapping.after(o, o.StartID != s.Obs.StartID, n, p)
+	s.Flapping = s.Flapping.after(&s.Obs, &o, n, p)
 	if o.StartID != s.Obs.StartID {
 		s.WALCheck = DataUnchecked // another etcd may have another log to work through
 	}
@@ -99,7 +99,7 @@ func (m *machine) advanceTimers() {
 		}
 		s.PeerLost = 0
 	case o.Etcd != EtcdUnreachable || m.hasOrder(): // an order needs no running etcd (P18)
-		s.PeerLost = up(s.PeerLost, p.ClaimAfter+p.longestHeadStart(&o))
+		s.PeerLost = up(s.PeerLost, p.ClaimAfter+p.longestHeadStart(&o)+p.handicap(&o))
 	}
 	if s.HasQuorum() && !o.Learner { // a learner keeps naming a dead leader
 		s.PeerLost = min(s.PeerLost, 4*p.ElectionTimeout) // a leader without contact steps down by then
@@ -131,7 +131,6 @@ func (m *machine) advanceTimers() {
 	s.NoteAge = up(s.NoteAge, p.ConfirmInterval)
 	s.TokenAge = up(s.TokenAge, max(2*p.TokenRenewAfter, p.ListInterval))
 	s.LossAge = up(s.LossAge, p.HoldWindow)
-	s.HoldDown = down(s.HoldDown)
 	s.RestartWait = down(s.RestartWait)
 	s.JoinWait = down(s.JoinWait)
 	s.EtcdWriteBackoff = down(s.EtcdWriteBackoff)

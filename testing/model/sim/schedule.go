@@ -272,6 +272,7 @@ func init() {
 			p.MinRun, p.MaxRun = uint32(a[1]), uint32(a[1])
 		}},
 		"broken":  {0, 0, nil, func(w *world, _ []int) { w.broken = true }},
+		"hold":    {1, 0, nil, func(w *world, a []int) { w.holdSickFor(uint32(a[0])) }},
 		"hasty":   {1, 0, nil, func(w *world, a []int) { w.sites[a[0]].hasty = true }},
 		"refound": {1, 0, nil, func(w *world, a []int) { w.refound(w.sites[a[0]]) }},
 		"skew":    {2, 0, nil, func(w *world, a []int) { w.setCut(a[0], a[1], true) }},
