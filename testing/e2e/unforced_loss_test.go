@@ -63,6 +63,7 @@ func TestWritesWithOutdatedVotersAreReported(t *testing.T) {
 			a, b := p.Site("a"), p.Site("b")
 			p.panicsOK = true
 			id := p.ID("a")
+			p.restartEtcd("b") // so that its log is not exposed when it has been alone
 			a.KillAgent()
 			if removal == "drain" { // the start after its removal writes the snapshot
 				p.maintain(0, "drain", "--endpoints", b.ClientURL, "a")
@@ -204,7 +205,7 @@ func TestHandOverAwaitsTheSnapshot(t *testing.T) {
 	p := prepare(t, "3.6", func(c *lab.Config) { c.EtcdFlags = []string{"--snapshot-count", "5000"} })
 	program := p.switchable("a", "3.5")
 	p.switchable("b", "3.5")
-	p.Site("a").AgentFlags("--hand-over")
+	p.Site("a").AgentFlags("--on-stop", "hand-over")
 	p.Must(p.Start(p.WaitContext()))
 	p.WaitForWhole()
 	p.drain("b")

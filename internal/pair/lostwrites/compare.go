@@ -52,6 +52,10 @@ type Current struct {
 // keys show which were deleted; they are added to Changes and Keys. Nothing is written. Errors:
 // ErrOtherCluster; of the client. After an error the listing is good for nothing but Close.
 func (l *Listing) Compare(ctx context.Context, c clientv3.KV) error {
+	if l.Fork.OwnCluster {
+		l.note("not compared: the directory holds a separate cluster, so the pair has none of these writes")
+		return nil
+	}
 	c = ofCluster{c, l.Cluster}
 	l.listChanges() // an earlier call has dropped and added keys
 	if err := l.narrow(ctx, c); err != nil {

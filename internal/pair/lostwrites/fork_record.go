@@ -2,7 +2,9 @@ package lostwrites
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
+	"strings"
 
 	"twok/arbiter"
 	"twok/internal/pair/failover"
@@ -13,6 +15,10 @@ import (
 func (d *dir) forkOfRecord(rec arbiter.Record) (Fork, error) {
 	self := d.summary.MemberID
 	switch {
+	case rec.ClusterID != d.summary.ClusterID && d.wasFounded():
+		first := d.summary.First.Index
+		return Fork{Low: first, High: first, Source: "the beginning of this directory's own cluster",
+			OwnCluster: true}, nil
 	case rec.ClusterID != d.summary.ClusterID:
 		return Fork{}, fmt.Errorf("the record belongs to cluster %016x, the directory to %016x: %w",
 			rec.ClusterID, d.summary.ClusterID, ErrOtherCluster)
@@ -48,6 +54,12 @@ func (d *dir) forkOfRecord(rec arbiter.Record) (Fork, error) {
 		f.Low = min(last+1, end.Index+1, f.High, d.lowestIfRolledBack(rec))
 	}
 	return f, nil
+}
+
+// wasFounded says whether the agent has set the directory aside as a cluster that etcd founded at
+// a site of the pair (P23). Such a log has nothing in common with the pair's.
+func (d *dir) wasFounded() bool {
+	return strings.Contains(filepath.Base(d.path), failover.Founded.String())
 }
 
 // claim is an entry of the record's history.
