@@ -154,6 +154,9 @@ func TestStaleSnapshot(t *testing.T) {
 		p.maintain(0, "drain", "--endpoints", p.Site("b").ClientURL, "a")
 		p.Must(a.StartAgent())
 		p.maintain(0, "undrain")
+		// With this --snapshot-count no agent can make b take a snapshot, so follow the remedy.
+		p.reason("b", "snapshot-due")
+		p.restartEtcd("b")
 		p.needsBothMembers()
 		// Raft drops the answer of a leader that is not in its configuration.
 		p.MoveLeader("b")

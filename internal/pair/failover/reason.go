@@ -306,8 +306,8 @@ var reasonText = [numReasons]text{
 		"data is set aside, and the member rejoins with a fresh copy"},
 	DataUnchecked: {"data-unchecked",
 		"wait: the agent is checking this member's data, as it would for a claim"},
-	NotKeepingUp: {"not-keeping-up", "as a voter this member would block writes again, so it stays " +
-		"a learner until it can keep up: docs/tasks/slow-member.md"},
+	NotKeepingUp: {"not-keeping-up", "this member has blocked writes before, so it stays a learner " +
+		"until it can keep up or its hold-down ends: docs/tasks/slow-member.md"},
 	SnapshotDue: {"snapshot-due", "wait: etcd 3.6 could save outdated voters when it replays this " +
 		"log, so the agent makes etcd take a snapshot first; if this persists, restart etcd while its " +
 		"agent runs in enforce mode: docs/tasks/raft-voters.md"},

@@ -53,7 +53,7 @@ type Current struct {
 // ErrOtherCluster; of the client. After an error the listing is good for nothing but Close.
 func (l *Listing) Compare(ctx context.Context, c clientv3.KV) error {
 	if l.Fork.OwnCluster {
-		l.note("not compared: the directory holds a separate cluster, so the pair has none of these writes")
+		l.note("not compared: these are the writes of a separate cluster, which the pair never had")
 		return nil
 	}
 	c = ofCluster{c, l.Cluster}

@@ -23,10 +23,10 @@ var readOnly = map[string]string{
 	"twok/internal/pair/agentreport": "IsPreferredOver ReadLocal Report",
 	"twok/internal/pair/member": "Changes Configuration ErrBehind ErrBusy ErrHeld Held LastV2Request " +
 		"OnlyEver PeekDir ReadServing Serving StoredMembers StoredMembership " +
-		"TokenInLog", "OlderVersion",
+		"TokenInLog OlderVersion",
 	"twok/internal/pair/probe":     "Report",
 	"twok/internal/pair/snapfile":  "File List Read",
-	"twok/internal/pair/statefile": "Name PublicURL Site",
+	"twok/internal/pair/statefile": "Name Outranked PublicURL Site",
 	"twok/internal/pair/stores":    "Certificates ErrCircular",
 	"twok/internal/pair/token":     "Key OfThisCluster Stored",
 	"twok/walsurgery": "ErrLocked ErrNoSpace ErrNoWAL ErrTooOld Inspect Locked Log Metadata " +
