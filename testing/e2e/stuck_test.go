@@ -155,6 +155,8 @@ func TestUpgradeThatWouldPanic(t *testing.T) {
 	long(t)
 	p := prepare(t, "3.5", func(c *lab.Config) {
 		c.AgentFlags = append(c.AgentFlags, "--on-stop", "hand-over")
+		// Otherwise a's agent makes its etcd take a snapshot once it is alone, which cures b (P33).
+		c.EtcdFlags = []string{"--snapshot-count", "10000000"}
 	})
 	p.panicsOK = true
 	binaries := map[string]switchable{"a": p.switchable("a", "3.5"), "b": p.switchable("b", "3.5")}
@@ -195,6 +197,9 @@ func TestUpgradeThatWouldPanic(t *testing.T) {
 		t.Errorf("set aside: %q, %v", aside, err)
 	}
 	binaries["b"].point(lab.Binary(t, "3.6"))
+	p.role("b", "following")
+	p.reason("a", "snapshot-due")
+	p.restartEtcd("a")
 	p.WaitForWhole()
 }
 
