@@ -157,7 +157,7 @@ func holdDownSetting(p *time.Duration) *setting.Setting {
 	}
 	format := func(d time.Duration) string { return max(d, 0).String() }
 	return setting.Parsed(p, "hold-down", "delay before promoting a member that was lost four times "+
-		"in ten minutes, or that has blocked writes and is still slow; doubles with each further loss; "+
+		"in ten minutes; doubles with each further loss; "+
 		"0 disables it", parse, format).Default(p.String())
 }
 

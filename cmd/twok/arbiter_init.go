@@ -135,8 +135,8 @@ func (o *initOptions) run(c *cli.Context) error {
 		fmt.Fprintf(c.App.ErrWriter, "warning: the old record is not retired: %s\n"+
 			"run this command again when its store responds, and until then force no claim there\n",
 			ui.OneLine(res.RetireErr.Error()))
-	case res.Retired:
-		fmt.Fprintln(c.App.ErrWriter, "the old record is retired")
+	case res.Retired && !o.json:
+		fmt.Fprintln(c.App.Writer, "the old record is retired")
 	}
 	if o.json {
 		return ui.PrintJSON(c.App.Writer, res)

@@ -93,7 +93,8 @@ func (o *lostWritesOptions) settings() setting.Set {
 		setting.Bool(&o.script, "script",
 			"print a script of etcdctl transactions that restores the keys, to review and run"),
 		setting.Bool(&o.overwriteConflicts, "overwrite-conflicts",
-			"let the script also write superseded keys, and keys that may predate the fork"),
+			"let the script also write superseded keys and, if the lowest fork is known, keys that may "+
+				"predate the fork"),
 		setting.Bool(&o.acknowledge, "acknowledge",
 			"clear the agent's report that writes may be lost, instead of listing them").Typed(),
 		o.settingsFileSetting(),

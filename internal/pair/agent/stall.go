@@ -47,7 +47,7 @@ func (f *statusFacts) patienceFor(v verdict, cfg *Config) time.Duration {
 		return patience + stopWindow + cfg.ClaimAfter + 2*cfg.HeadStart
 	case failover.LogCompacted:
 		return patience + cfg.TokenInterval
-	case failover.ApplyingLog:
+	case failover.ApplyingLog, failover.SnapshotDue:
 		return longPatience
 	case failover.EtcdDown, failover.EtcdNotStarted:
 		return f.patienceWithEtcd()

@@ -24,9 +24,13 @@ func liesBeyond(at, end arbiter.Position) bool { return at.Index > end.Index || 
 // sharedTerm is the last term that the pair is known to have had with the member of this token.
 // Later claims and moves leave it as it is, although they move the record's log end.
 func sharedTerm(rec arbiter.Record, t Token) uint64 {
-	first, covered := historyEntryFor(rec, t.Generation+1)
+	first, _ := historyEntryFor(rec, t.Generation+1)
 	switch {
-	case !covered || !t.isFor(&rec):
+	case !t.isFor(&rec):
+		return t.Term
+	case rec.Generation == t.Generation+1:
+		return rec.ClaimEnd.Term
+	case first.First != t.Generation+1: // an entry has only the fork of its first claim
 		return t.Term
 	case IsDrain(first):
 		return first.Fork.Term

@@ -29,6 +29,11 @@ func TestRejoinReportsOwnWrites(t *testing.T) {
 	claimedAgain := func(s *State) {
 		s.Rec = Claim(s.Rec, Data{Member: idB, Term: 9, Last: at(900, 9)}, "", Stamp{})
 	}
+	// The pair was not yet recorded as whole after the survivor's previous claim.
+	secondOfARun := func(s *State) {
+		h := &s.Rec.History[s.Rec.HistoryCount()-1]
+		h.First, h.Fork = h.First-1, at(7, 3)
+	}
 	moved := func(s *State) {
 		move := Move{Cluster: clusterID, Above: 3, Survivor: s.Rec.Survivor, Applied: at(900, 9)}
 		s.Rec = move.Record("new", Stamp{})
@@ -53,6 +58,7 @@ func TestRejoinReportsOwnWrites(t *testing.T) {
 		"a record from before the token":      {edits{wrote(at(120, 6), at(119, 6)), func(s *State) { s.Data.Token.Generation = 4 }}, false, TokenGeneration},
 		"the survivor has claimed again":      {edits{wrote(at(120, 6), at(119, 6)), elected, claimedAgain}, true, RolledBack},
 		"after a claim that had no effect":    {edits{wrote(at(120, 6), at(119, 6)), claimedAgain}, false, RolledBack},
+		"a former leader that was lost twice": {edits{wrote(at(100, 5), at(130, 5)), elected, secondOfARun}, false, RolledBack},
 		"the survivor was moved":              {edits{wrote(at(120, 6), at(119, 6)), elected, moved}, true, RecordElsewhere},
 		"a former leader, left out of a move": {edits{wrote(at(99, 5), at(99, 5)), elected, moved}, false, RecordElsewhere},
 		"a new cluster with a client":         {edits{wrote(at(9, 2), at(9, 2)), founded, forced}, true, None},

@@ -100,6 +100,9 @@ func TestSickLearnerIsTried(t *testing.T) {
 	same(t, "the writes stopped although the members answered", heldFor(voter, 0, rec), 8)
 	same(t, "a partition", heldFor(voter, voter.P.ClaimAfter, rec), 0)
 	same(t, "a shorter silence", heldFor(voter, voter.P.ClaimAfter-1, rec), 8)
+	off := voter
+	off.P.HoldFirst, off.P.HoldMax = 0, off.P.HoldWindow
+	same(t, "with --hold-down 0", heldFor(off, 0, rec), 8*int(off.P.ClaimAfter))
 	lossy := voter
 	lossy.Obs.LossyLink = true
 	same(t, "silence on a lossy link", heldFor(lossy, voter.P.ClaimAfter, rec), 8)

@@ -49,7 +49,8 @@ type Params struct {
 
 	// The hold-down delays the promotion of a member that keeps losing (F35). A loss counts if it
 	// comes within HoldWindow of the last rejoin. The fourth in a row waits HoldFirst, and each
-	// further one twice as long, up to HoldMax. A HoldFirst of zero turns this off.
+	// further one twice as long, up to HoldMax. A HoldFirst of zero turns this off,
+	// except for a sick member (P12).
 	// HoldMax must not exceed HoldWindow, because one timer serves both.
 	HoldFirst  uint32
 	HoldMax    uint32

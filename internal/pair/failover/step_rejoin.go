@@ -270,6 +270,13 @@ func (p Params) holdDown(losses uint8) uint32 {
 	return uint32(min(hold, uint64(p.HoldMax)))
 }
 
+// sickHoldDown is the wait of a member that has stopped the writes and is still sick. It cannot be
+// turned off, because that member would stop them again at once.
+func (p Params) sickHoldDown(losses uint8) uint32 {
+	p.HoldFirst = cmp.Or(p.HoldFirst, p.ClaimAfter)
+	return p.holdDown(losses + sickLosses)
+}
+
 // onRecordPreparing has the data read, once the record was read under the locks. Its history
 // decides whether the log is kept (P13).
 func (m *machine) onRecordPreparing() {
@@ -420,7 +427,7 @@ func (m *machine) whyNotPromoted() Reason {
 	switch why := m.refusal(ToBePromoted); {
 	case why != None && why != CatchingUpLog:
 		return why
-	case sick && !s.Excused && s.LossAge < s.P.holdDown(s.RecentLosses+sickLosses):
+	case sick && !s.Excused && s.LossAge < s.P.sickHoldDown(s.RecentLosses):
 		return NotKeepingUp
 	case why == CatchingUpLog:
 		return cmp.Or(s.RecStatus.Reason(), s.SwapWhy, why)

@@ -16,8 +16,7 @@ func (d *dir) forkOfRecord(rec arbiter.Record) (Fork, error) {
 	self := d.summary.MemberID
 	switch {
 	case rec.ClusterID != d.summary.ClusterID && d.wasFounded():
-		first := d.summary.First.Index
-		return Fork{Low: first, High: first, Source: "the beginning of this directory's own cluster",
+		return Fork{Low: 1, High: 1, Source: "the beginning of this directory's own cluster",
 			OwnCluster: true}, nil
 	case rec.ClusterID != d.summary.ClusterID:
 		return Fork{}, fmt.Errorf("the record belongs to cluster %016x, the directory to %016x: %w",

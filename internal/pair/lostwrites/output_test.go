@@ -2,6 +2,7 @@ package lostwrites
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"strings"
@@ -49,13 +50,16 @@ func TestScriptLeavesWhatMayBeShared(t *testing.T) {
 	for _, c := range []struct {
 		mayPredate, overwrite, written bool
 		status                         Status
+		lowest                         uint64
 	}{
 		{status: NotCompared, written: true},
 		{status: NotCompared, mayPredate: true},
 		{status: NotCompared, mayPredate: true, overwrite: true, written: true},
 		{status: Lost, mayPredate: true},
+		{status: Superseded, mayPredate: true, overwrite: true, lowest: 1},
+		{status: Superseded, overwrite: true, lowest: 1, written: true},
 	} {
-		l := &Listing{LowRevision: 2, HighRevision: 9, Keys: []Key{{Key: []byte("k"), Status: c.status,
+		l := &Listing{Fork: Fork{Low: cmp.Or(c.lowest, 7)}, LowRevision: 2, HighRevision: 9, Keys: []Key{{Key: []byte("k"), Status: c.status,
 			MayPredateFork: c.mayPredate, Lost: State{Known: true, Exists: true}}}}
 		var script bytes.Buffer
 		if err := l.Script(&script, c.overwrite); err != nil {

@@ -48,7 +48,7 @@ func (l *Listing) Script(w io.Writer, overwrite bool) error {
 		}
 		hash := "#" // for lines that are comments themselves
 		for _, k := range l.Keys {
-			if k.Lost.Exists && k.Lost.Lease == le.ID && k.replayed(overwrite) {
+			if k.Lost.Exists && k.Lost.Lease == le.ID && l.replays(&k, overwrite) {
 				hash = ""
 			}
 		}
@@ -69,7 +69,9 @@ func (l *Listing) Script(w io.Writer, overwrite bool) error {
 			p("# NOT REPLAYED: entry %d, auth, %s", e.Index, oneLine(e.Detail))
 		}
 	}
-	isLeftOut := func(k Key) bool { return k.replayed(true) && k.MayPredateFork && !overwrite }
+	isLeftOut := func(k Key) bool {
+		return k.MayPredateFork && !k.Internal && k.Status != Same && !l.replays(&k, overwrite)
+	}
 	if slices.ContainsFunc(l.Keys, isLeftOut) {
 		p("echo 'keys that may predate the fork were not written: see the comments in this script' >&2")
 	}
@@ -114,8 +116,12 @@ finish() {
 
 `
 
-// replayed says whether the script writes the key.
-func (k *Key) replayed(overwrite bool) bool {
+// replays says whether the script writes the key. Without a lowest fork the uncertain keys are the
+// whole database, and to overwrite with those would undo all that the other history has done.
+func (l *Listing) replays(k *Key, overwrite bool) bool {
+	if k.MayPredateFork && l.Fork.Low == 1 {
+		return false
+	}
 	mayConflict := k.Status == Superseded || k.MayPredateFork
 	return !k.Internal && k.Status != Same && (!mayConflict || overwrite)
 }
@@ -167,10 +173,10 @@ func (l *Listing) writeKey(b *bufio.Writer, k *Key, leases map[int64]string, ove
 		p("#   twok's own, not replayed")
 	case k.Status == Same:
 		p("#   nothing to do")
-	case !k.replayed(overwrite) && k.MayPredateFork && k.Now == nil:
+	case !l.replays(k, overwrite) && k.MayPredateFork && k.Now == nil:
 		p("#   to find out whether it is lost, list again with --endpoints; or uncomment the next line")
 		p("#%s", line)
-	case !k.replayed(overwrite):
+	case !l.replays(k, overwrite):
 		p("#   to overwrite it, uncomment the next line")
 		p("#%s", line)
 	default:

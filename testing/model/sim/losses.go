@@ -31,7 +31,7 @@ func (a *agent) writes(data failover.Data) (out failover.Writes) {
 // noteLostWrites is called after each step of the core.
 func (a *agent) noteLostWrites(before failover.Phase) {
 	w, d := a.s.w, a.s.disk
-	if a.st.LosesWrites(before) == 0 || d.reported {
+	if id := a.st.LosesWrites(before); id == 0 || id != d.id || d.reported {
 		return
 	}
 	d.reported = true
