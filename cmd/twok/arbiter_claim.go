@@ -67,7 +67,7 @@ Exit codes:
 2      usage error
 10-24  arbiter error; see "twok arbiter show --help"
 40     the other member may still be running
-41     the member is unknown or ambiguous, or belongs to another cluster
+41     the member is unknown or ambiguous or of another cluster, or the record is retired
 42     not confirmed
 43     the claim was ordered, but has not been carried out yet`,
 	})

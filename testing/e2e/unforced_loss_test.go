@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -136,6 +137,8 @@ func TestSnapshotRestoredOnOneMember(t *testing.T) {
 			if wrote {
 				p.Must(a.StartEtcd())
 				lab.Eventually(p, "a write", func(context.Context) error { return p.put("a", "/restored", "x") })
+				p.Must(p.put("a", "/old", "x"))
+				p.Must(p.put("a", "/both", "x"))
 				p.Must(a.StartAgent())
 			} else {
 				p.Must(a.Start())
@@ -153,9 +156,13 @@ func TestSnapshotRestoredOnOneMember(t *testing.T) {
 				t.Fatalf("reports of lost writes: %+v, %v", notes, err)
 			}
 			if wrote {
-				code, out, errs := p.run("lost-writes", "--settings-file", p.installed("a"), "--data-dir", p.reportedLoss("a"))
-				if code != 0 || !strings.Contains(out, "/restored") {
-					t.Errorf("exit %d: %s%s", code, out, errs)
+				p.Must(p.put("b", "/both", "y"))
+				code, out, errs := p.run("lost-writes", "--settings-file", p.installed("a"),
+					"--data-dir", p.reportedLoss("a"), "--endpoints", a.ClientURL)
+				for key, now := range map[string]string{"/restored": "lost", "/old": "lost", "/both": "superseded"} {
+					if code != 0 || !regexp.MustCompile(`"`+key+`".* `+now).MatchString(out) {
+						t.Errorf("%s is not %s; exit %d: %s%s", key, now, code, out[max(0, len(out)-3000):], errs)
+					}
 				}
 			}
 		})

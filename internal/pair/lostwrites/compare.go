@@ -52,12 +52,11 @@ type Current struct {
 // keys show which were deleted; they are added to Changes and Keys. Nothing is written. Errors:
 // ErrOtherCluster; of the client. After an error the listing is good for nothing but Close.
 func (l *Listing) Compare(ctx context.Context, c clientv3.KV) error {
-	if l.Fork.OwnCluster {
-		l.note("not compared: these are the writes of a separate cluster, which the pair never had")
-		return nil
+	l.listChanges() // an earlier call has dropped and added keys
+	if l.Fork.PairCluster != 0 {
+		return l.compareFounded(ctx, ofCluster{c, l.Fork.PairCluster})
 	}
 	c = ofCluster{c, l.Cluster}
-	l.listChanges() // an earlier call has dropped and added keys
 	if err := l.narrow(ctx, c); err != nil {
 		return err
 	}
@@ -78,6 +77,28 @@ func (l *Listing) Compare(ctx context.Context, c clientv3.KV) error {
 	}
 	for i := range l.Keys {
 		l.Keys[i].Status = l.statusOf(l.Keys[i])
+	}
+	l.listLeases()
+	return nil
+}
+
+// compareFounded is Compare for a cluster of its own, whose revisions say nothing about the pair's.
+// So a key is lost only if the pair has it exactly as that cluster had it at its start.
+func (l *Listing) compareFounded(ctx context.Context, c clientv3.KV) error {
+	if err := readKeys(ctx, c, l.Keys); err != nil {
+		return err
+	}
+	l.dropShared()
+	for i := range l.Keys {
+		k := &l.Keys[i]
+		switch {
+		case k.Now.isSame:
+			k.Status = Same
+		case k.AtFork.Known && k.Now.Exists == k.AtFork.Exists && k.Now.Mod == k.AtFork.Mod:
+			k.Status = Lost
+		default:
+			k.Status = Superseded
+		}
 	}
 	l.listLeases()
 	return nil
@@ -137,7 +158,7 @@ func (c ofCluster) Get(ctx context.Context, key string,
 		return nil, fmt.Errorf("compare key %.80q with the endpoints: %w", key, err)
 	}
 	if resp.Header.ClusterId != c.id {
-		return nil, fmt.Errorf("the endpoints belong to cluster %x, the directory to %x: %w",
+		return nil, fmt.Errorf("the endpoints belong to cluster %x, not to %x: %w",
 			resp.Header.ClusterId, c.id, ErrOtherCluster)
 	}
 	return resp, nil

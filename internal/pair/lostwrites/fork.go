@@ -20,9 +20,9 @@ type Fork struct {
 	Other walsurgery.Position
 	// Source says in words where the evidence comes from.
 	Source string
-	// OwnCluster says that the directory is of a cluster that a member has founded by itself. Its
-	// revisions mean nothing at the pair's endpoints, so it cannot be compared.
-	OwnCluster bool
+	// PairCluster is the pair's cluster ID, if the directory is of a cluster that a member has founded
+	// by itself. Otherwise it is zero.
+	PairCluster uint64
 }
 
 // Sources say where the fork lies. Exactly one of Record, At and Against is set.

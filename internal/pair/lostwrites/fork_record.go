@@ -17,7 +17,7 @@ func (d *dir) forkOfRecord(rec arbiter.Record) (Fork, error) {
 	switch {
 	case rec.ClusterID != d.summary.ClusterID && d.wasFounded():
 		return Fork{Low: 1, High: 1, Source: "the beginning of this directory's own cluster",
-			OwnCluster: true}, nil
+			PairCluster: rec.ClusterID}, nil
 	case rec.ClusterID != d.summary.ClusterID:
 		return Fork{}, fmt.Errorf("the record belongs to cluster %016x, the directory to %016x: %w",
 			rec.ClusterID, d.summary.ClusterID, ErrOtherCluster)

@@ -30,7 +30,7 @@ func (l *Listing) WriteTable(out io.Writer) error {
 	uncertain := 0
 	for _, k := range l.Keys {
 		keys[string(k.Key)] = k
-		if k.MayPredateFork {
+		if k.MayPredateFork && !k.Internal {
 			uncertain++
 		}
 		if k.Internal {
