@@ -16,24 +16,28 @@ type Writes struct {
 	Newest     arbiter.Position
 	CommitTerm uint64 // of the entry at Data.Committed
 	OwnVote    bool   // the saved vote is for this member
+	// RemovalTerm is that of the committed entry that removes this member, or zero.
+	RemovalTerm uint64
 }
 
 // liesBeyond says whether the log that ended at end cannot have had the entry at.
 func liesBeyond(at, end arbiter.Position) bool { return at.Index > end.Index || at.Term > end.Term }
 
-// sharedTerm is the last term that the pair is known to have had with the member of this token.
+// sharedTerm is the last term that the pair is known to have had with the member of these data.
 // Later claims and moves leave it as it is, although they move the record's log end.
-func sharedTerm(rec arbiter.Record, t Token) uint64 {
+func sharedTerm(rec arbiter.Record, d Data) uint64 {
+	t := d.Token
 	first, _ := historyEntryFor(rec, t.Generation+1)
 	switch {
 	case !t.isFor(&rec):
 		return t.Term
+	case IsDrain(first) && first.First == t.Generation+1:
+		// The leader may change between the drain's claim and the removal, which both members have.
+		return max(first.Fork.Term, d.Writes.RemovalTerm)
 	case rec.Generation == t.Generation+1:
 		return rec.ClaimEnd.Term
 	case first.First != t.Generation+1: // an entry has only the fork of its first claim
 		return t.Term
-	case IsDrain(first):
-		return first.Fork.Term
 	}
 	return min(first.Fork.Term-1, rec.ClaimEnd.Term)
 }
@@ -50,7 +54,7 @@ func wentOn(rec arbiter.Record, d Data) bool {
 		return false
 	}
 	committed := arbiter.Position{Index: d.Committed(), Term: d.Writes.CommitTerm}
-	electedItself := d.Writes.OwnVote && committed.Term > sharedTerm(rec, d.Token)
+	electedItself := d.Writes.OwnVote && committed.Term > sharedTerm(rec, d)
 	return electedItself || d.Confs.Self && liesBeyond(committed, rec.ClaimEnd)
 }
 
@@ -59,8 +63,9 @@ func holdsOwnWrites(rec arbiter.Record, d Data) bool {
 	if d.NeedsNobody {
 		return d.Writes.Newest.Index != 0
 	}
-	shared := arbiter.Position{Index: rec.ClaimEnd.Index, Term: sharedTerm(rec, d.Token)}
-	return wentOn(rec, d) && liesBeyond(d.Writes.Newest, shared)
+	newest := d.Writes.Newest
+	beyondEnd := d.Confs.Self && newest.Index > rec.ClaimEnd.Index
+	return wentOn(rec, d) && (newest.Term > sharedTerm(rec, d) || beyondEnd)
 }
 
 // LosesWrites returns this member's ID if it has such writes, and no operator has accepted their

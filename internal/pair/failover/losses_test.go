@@ -23,6 +23,7 @@ func TestRejoinReportsOwnWrites(t *testing.T) {
 		s.Rec.Confirmed.Index = 200
 	}
 	elected := func(s *State) { s.Data.Writes.OwnVote = true }
+	removedItself := func(s *State) { s.Data.Writes.RemovalTerm = 6 }
 	newID := func(s *State) { s.Data.Token.Members = [2]uint64{idB, idC} }
 	forced := func(s *State) { s.Rec.History[s.Rec.HistoryCount()-1].Forced = true }
 	founded := func(s *State) { s.Obs.Founded, s.Data.NeedsNobody = true, true }
@@ -54,6 +55,9 @@ func TestRejoinReportsOwnWrites(t *testing.T) {
 		"handed over":                         {edits{wrote(at(120, 5), at(119, 5)), removed, elected}, false, None},
 		"handed over under a new leader":      {edits{wrote(at(120, 6), at(119, 6)), removed}, false, None},
 		"handed over, and then led":           {edits{wrote(at(120, 6), at(119, 6)), removed, elected}, true, Overridden},
+		"elected during its hand-over":        {edits{wrote(at(120, 6), at(119, 6)), removed, elected, removedItself}, false, None},
+		"elected, and no client came":         {edits{wrote(at(120, 7), at(119, 6)), removed, elected, removedItself}, false, Overridden},
+		"elected again after that":            {edits{wrote(at(120, 7), at(119, 7)), removed, elected, removedItself}, true, Overridden},
 		"a learner of the survivor":           {edits{wrote(at(120, 6), at(119, 6)), newID, elected}, false, RolledBack},
 		"a record from before the token":      {edits{wrote(at(120, 6), at(119, 6)), func(s *State) { s.Data.Token.Generation = 4 }}, false, TokenGeneration},
 		"the survivor has claimed again":      {edits{wrote(at(120, 6), at(119, 6)), elected, claimedAgain}, true, RolledBack},

@@ -25,6 +25,13 @@ func writesOf(log *walsurgery.Log, d failover.Data) (w failover.Writes, err erro
 	sum := log.Summary()
 	w.CommitTerm, _ = log.Term(d.Committed()) // zero: nothing is committed
 	w.OwnVote = sum.Vote == d.Member
+	for e := range log.Changes() {
+		removesSelf := e.Change.Type == walsurgery.RemoveNode && e.Change.NodeID == d.Member
+		if removesSelf && e.Index <= d.Committed() {
+			w.RemovalTerm = e.Term
+			break
+		}
+	}
 	end := d.Last.Index + 1
 	for n := uint64(8); sum.First.Index != 0 && end > sum.First.Index; n *= 2 {
 		if n > writesWindow/2 {

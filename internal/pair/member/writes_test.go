@@ -1,11 +1,17 @@
 package member
 
 import (
+	"context"
+	"errors"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/membershippb"
 	"google.golang.org/protobuf/proto"
+
+	"twok/arbiter"
+	"twok/internal/pair/failover"
+	"twok/testing/lab"
 )
 
 func TestEntriesOfClientsAndVersions(t *testing.T) {
@@ -49,4 +55,29 @@ func TestEntriesOfClientsAndVersions(t *testing.T) {
 	if isClientWrite(nil) || !isClientWrite([]byte{0xff}) {
 		t.Error("a leader's empty entry counts, or one that cannot be decoded does not")
 	}
+}
+
+// Only the committed removal of the member itself counts.
+func TestRemovalTerm(t *testing.T) {
+	lab.Long(t)
+	eachPair(t, func(t *testing.T, p *pair) {
+		term := p.token(1).Term
+		p.flush()
+		lab.Eventually(p, "the removal", func(ctx context.Context) error {
+			_, err := p.membership().MemberRemove(ctx, p.other(p.leader))
+			return err
+		})
+		p.Must(p.Site(p.leader).Kill())
+		lock, log := p.open(p.leader)
+		defer func() { p.Must(errors.Join(log.Close(), lock.Release())) }()
+		last := log.Summary().Last
+		for _, c := range []struct{ member, commit, want uint64 }{
+			{p.other(p.leader), last.Index, term}, {p.other(p.leader), 1, 0}, {p.ids[p.leader], last.Index, 0},
+		} {
+			d := failover.Data{Member: c.member, Commit: c.commit, Last: arbiter.Position(last)}
+			if w, err := writesOf(log, d); err != nil || w.RemovalTerm != c.want {
+				t.Errorf("%+v: %+v, %v", c, w, err)
+			}
+		}
+	})
 }

@@ -17,6 +17,7 @@ type agent struct {
 	rehearsal rehearsal
 
 	reload int  // the kind of the reload that waits
+	wiped  bool // it has lost its memory once
 	joined bool // its settings name the store that the pair moves to
 
 	s          *site

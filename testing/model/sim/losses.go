@@ -19,6 +19,13 @@ func (a *agent) writes(data failover.Data) (out failover.Writes) {
 	}
 	out.CommitTerm = d.term(data.Committed())
 	out.OwnVote = d.hs.vote == d.id
+	for _, e := range d.kept() {
+		c, ok := w.changeOf(e)
+		if ok && c.Kind == failover.ChangeRemove && c.ID == d.id && e.GetIndex() <= data.Committed() {
+			out.RemovalTerm = e.GetTerm()
+			break
+		}
+	}
 	for _, e := range slices.Backward(d.kept()) {
 		if _, p, ok := w.payloadOf(e); ok && p.kind == payPut {
 			out.Newest = arbiter.Position{Index: e.GetIndex(), Term: e.GetTerm()}
@@ -40,7 +47,9 @@ func (a *agent) noteLostWrites(before failover.Phase) {
 	// After a claim that had no effect, a leader of the pair looks like one that has elected itself.
 	inDoubt := d.hs.vote == d.id && a.st.Phase == failover.Preparing && !a.st.Data.NeedsNobody &&
 		a.st.Rec.Generation > d.db.token.Generation+1
-	if inDoubt {
+	// Without its memory, an agent cannot tell a cache's old record from a store that has forgotten.
+	misled := a.wiped && a.st.Rec.Generation < w.reg.rec.Generation
+	if inDoubt || misled {
 		w.tally.Doubted++
 	} else if !w.meddled && w.off == (Off{}) {
 		w.violation("%s reports lost writes, and the store has forgotten nothing", a.s.name)

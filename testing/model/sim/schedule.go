@@ -282,6 +282,7 @@ func init() {
 			g.kill()
 			g.own, g.seen, g.knowsURLs = failover.Own{}, map[string]uint64{}, false
 			g.peerVersion = 0
+			g.wiped = true
 		}},
 	}
 	for name := range verbs {
