@@ -86,8 +86,7 @@ func members(r memberList, etcds []etcdapi.Answer, agents []agentAnswer, rec *ar
 		maxApplied = max(maxApplied, n.Applied)
 	}
 	for i, m := range r {
-		// Such a report is from before the last claim, as in a snapshot that was just restored.
-		if rec != nil && m.report != nil && m.report.Armed && m.report.Generation < rec.Generation {
+		if m.hasOutdatedReport(rec) {
 			r[i].report = nil
 		}
 		r[i].describe(maxApplied)

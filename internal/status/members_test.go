@@ -19,3 +19,15 @@ func TestRoleBeforeTheAgentHasSeenItsTakeover(t *testing.T) {
 		}
 	}
 }
+
+func TestReportInARestoredSnapshotDoesNotArm(t *testing.T) {
+	for want, voters := range map[bool][]etcdapi.Member{false: {{ID: 1}}, true: {{ID: 1}, {ID: 2}}} {
+		list := memberList{{ID: arbiter.KnownID(1),
+			report: &agentreport.Report{Armed: true, Role: "leading", Generation: 1},
+			etcd:   &etcdapi.Answer{Member: 1, Leader: 1, Members: voters}}}
+		got, _, _ := members(list, nil, nil, &arbiter.Record{Generation: 1})
+		if armed := got[0].Armed != nil && *got[0].Armed; armed != want {
+			t.Errorf("with %d voters: armed is %t", len(voters), armed)
+		}
+	}
+}

@@ -84,3 +84,12 @@ func (m Member) agentReport() *agentreport.Report {
 	report := m.agent.Report()
 	return &report
 }
+
+// hasOutdatedReport says whether the member's report calls it armed in a pair that has ended since.
+// A snapshot that was just restored has such a report until its lease expires.
+func (m Member) hasOutdatedReport(rec *arbiter.Record) bool {
+	if m.report == nil || !m.report.Armed {
+		return false
+	}
+	return m.alone() || rec != nil && m.report.Generation < rec.Generation
+}
