@@ -87,7 +87,9 @@ func describeLoss(dataDir string, n lossnote.Note) agentreport.LostWrites {
 	dir := dataDir
 	if n.Aside != "" {
 		dir = n.Aside
-		list = "list them on this member with `twok lost-writes --data-dir " + ui.ShellWord(dir) + "`"
+		list = "list them on this member with `twok lost-writes --data-dir " + ui.ShellWord(dir) +
+			"` (add --endpoints to compare them with the cluster, and --arbiter if twok has not " +
+			"installed this agent)"
 	}
 	return agentreport.LostWrites{Member: n.Member, Directory: n.Aside,
 		Remedy: "this member has acknowledged writes that the other one lacks, so they may be " +

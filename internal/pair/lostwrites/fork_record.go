@@ -15,7 +15,7 @@ import (
 func (d *dir) forkOfRecord(rec arbiter.Record) (Fork, error) {
 	self := d.summary.MemberID
 	switch {
-	case rec.ClusterID != d.summary.ClusterID && d.wasFounded():
+	case d.wasFounded(): // the member from which a pair has grown founds one with the pair's own ID
 		return Fork{Low: 1, High: 1, Source: "the beginning of this directory's own cluster",
 			PairCluster: rec.ClusterID}, nil
 	case rec.ClusterID != d.summary.ClusterID:
