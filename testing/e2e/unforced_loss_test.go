@@ -226,3 +226,75 @@ func TestHandOverAwaitsTheSnapshot(t *testing.T) {
 		}
 	}
 }
+
+// onceAlone is a young pair on 3.5, whose member a has led alone, and a's binary.
+func onceAlone(t *testing.T, snapshotCount string, opts ...func(*lab.Config)) (*pair, switchable) {
+	count := func(c *lab.Config) { c.EtcdFlags = []string{"--snapshot-count", snapshotCount} }
+	p := prepare(t, "3.5", append(opts, count)...)
+	program := p.switchable("a", "3.5")
+	program.install(program.real)
+	p.Must(p.Start(p.WaitContext()))
+	p.WaitForWhole()
+	p.drain("b")
+	p.maintain(0, "undrain")
+	p.WaitForWhole()
+	return p, program
+}
+
+// A package replaces the binary long before the restart, which may then come without the agent.
+func TestInstalledEtcdExposesTheLog(t *testing.T) {
+	long(t)
+	for name, mode := range bothModes {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p, program := onceAlone(t, "5000", mode)
+			program.install(lab.Binary(t, "3.6"))
+			lab.Until(p, "a snapshot", func() bool {
+				files, err := filepath.Glob(filepath.Join(p.Site("a").DataDir, "member/snap/*.snap"))
+				return err == nil && len(files) > 0
+			})
+			p.WaitForWhole()
+			st, err := p.Client("a").Status(p.WaitContext(), p.Site("a").ClientURL)
+			p.Must(err)
+			if !strings.HasPrefix(st.Version, "3.5.") {
+				t.Errorf("etcd was restarted as %s", st.Version)
+			}
+		})
+	}
+}
+
+// The member that stays may be the one whose log is exposed.
+func TestHandOverAwaitsTheOtherSnapshot(t *testing.T) {
+	long(t)
+	p, program := onceAlone(t, "10000", handsOver)
+	program.install(lab.Binary(t, "3.6"))
+	p.reason("a", "snapshot-due")
+	p.Site("b").StopAgent()
+	if !p.logContains("b", "handed over") {
+		t.Errorf("b says %q", p.logLines(p.Site("b").AgentLog, "without a hand-over"))
+	}
+}
+
+// The member from which a pair has grown founds a cluster with the pair's own ID on an empty disk.
+// Its writes there are certainly lost, so the script restores them.
+func TestWritesOfAFoundedClusterWithThePairsID(t *testing.T) {
+	long(t)
+	p := grown(t, "3.6", lab.External)
+	a := p.Site("a")
+	p.Writer.Stop()
+	p.Must(a.Kill())
+	p.role("b", "alone")
+	p.Must(os.RemoveAll(a.DataDir))
+	p.CutLink()
+	p.Must(a.StartEtcd())
+	lab.Eventually(p, "a write", func(context.Context) error { return p.put("a", "/founded", "x") })
+	p.Must(a.StartAgent())
+	p.role("a", "fenced")
+	p.HealLink()
+	p.WaitForWhole()
+	code, out, errs := p.run("lost-writes", "--settings-file", p.installed("a"),
+		"--data-dir", p.reportedLoss("a"))
+	if code != 0 || !strings.Contains(out, "/founded") || strings.Contains(out, "perhaps before") {
+		t.Errorf("exit %d: %s%s", code, out, errs)
+	}
+}

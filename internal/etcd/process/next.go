@@ -70,6 +70,9 @@ func (s *external) Next(ctx context.Context, unit Service) Next {
 		return Next{} // other checks report this
 	}
 	c := command{strings.TrimSuffix(program, " (deleted)"), argv[1:]}
+	if unit.Program == argv[0] {
+		c.program = unit.Program // it may be a symbolic link that names another release by now
+	}
 	var changed []string
 	if unit.Reload {
 		changed = append(changed,

@@ -1,6 +1,7 @@
 package process
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -150,5 +151,28 @@ func TestUnreadableVariablesAreNotSafe(t *testing.T) {
 		if n.readFlags(self, command{program: "etcd"}, Service{Files: []string{file}}, &loadedFiles{}); (n.Unread != nil) != unread {
 			t.Errorf("%s: %+v", file, n)
 		}
+	}
+}
+
+func TestNextStartFollowsTheUnitsLink(t *testing.T) {
+	lab.Long(t)
+	s := lab.NewNode(t, "3.5")
+	s.Program = filepath.Join(t.TempDir(), "etcd")
+	if err := os.Symlink(lab.Binary(t, "3.5"), s.Program); err != nil {
+		t.Fatal(err)
+	}
+	e := newSignalled(t, s)
+	s.Start()
+	s.Serving()
+	unit := Service{Name: "etcd.service", Program: s.Program, Command: strings.Join(s.Command(), " ")}
+	lab.Until(t, "the process", func() bool { return e.Process().Running })
+	if n := e.Next(lab.Context(t), unit); !strings.HasPrefix(n.Version, "3.5.") || len(n.Changed) > 0 {
+		t.Errorf("before the upgrade: %+v", n)
+	}
+	if err := errors.Join(os.Remove(s.Program), os.Symlink(lab.Binary(t, "3.6"), s.Program)); err != nil {
+		t.Fatal(err)
+	}
+	if n := e.Next(lab.Context(t), unit); !strings.HasPrefix(n.Version, "3.6.") || len(n.Changed) != 1 {
+		t.Errorf("after the upgrade: %+v", n)
 	}
 }

@@ -51,6 +51,22 @@ var ErrNoProcess = fmt.Errorf("%w: it has no process", ErrNotRunning)
 // Errors: ErrNotRunning, ErrRefused, or of the arbiter's and the codec's classes.
 func (d Drain) HandOver(ctx context.Context) (Outcome, error) {
 	deadline := time.Now().Add(d.Wait)
+	for {
+		out, err := d.requestHandOver(ctx, deadline)
+		// The other agent ends the exposure of its log by itself, usually within seconds (P33).
+		passes := err == nil && out.End == AgentRefuses && out.Why == failover.SnapshotDue.String()
+		if !passes || time.Until(deadline) < time.Second+surveyTimeout {
+			return out, err
+		}
+		select {
+		case <-ctx.Done():
+			return out, nil
+		case <-time.After(time.Second):
+		}
+	}
+}
+
+func (d Drain) requestHandOver(ctx context.Context, deadline time.Time) (Outcome, error) {
 	self, other, err := d.surveyPair(ctx)
 	if err == nil && d.Guard != nil {
 		err = d.Guard()

@@ -45,6 +45,7 @@ func (ins *Inspector) inspectLocal(ctx context.Context, f *preflight.Facts, deep
 	}
 	f.Space = preflight.InspectSpace(cfg.DataDir)
 	ins.inspectProcess(ctx, f)
+	ins.raft.installed.note(f.Process.StartID, f.Process.Restarter.Service, f.Process.Next.Version)
 	f.Client.TLS = strings.HasPrefix(cfg.ClientURL, "https:")
 	f.Peer.TLS = strings.HasPrefix(cfg.PeerURL, "https:")
 	f.Client.Unverified = cfg.Dialer.ClientTLS != nil && cfg.Dialer.ClientTLS.InsecureSkipVerify
@@ -119,7 +120,7 @@ func (ins *Inspector) inspectVoters(ctx context.Context, f *preflight.Facts) {
 	found, err := ins.raft.finding(etcd, id)
 	if !f.Running {
 		version := cmp.Or(etcdapi.Minor(f.Etcd.Version), etcdapi.Minor(f.Process.Version))
-		found, err = ins.agent.Raft().inspectRaft(ctx, etcd, version)
+		found, err = ins.agent.Raft().inspectRaft(ctx, etcd, version, ins.nextVersion(ctx, etcd))
 	}
 	f.Voters = preflight.RaftVoters{Check: found.State, Detail: found.Detail, Err: err,
 		Unstartable: found.Unstartable}

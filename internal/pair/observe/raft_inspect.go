@@ -189,11 +189,12 @@ func (r RaftReader) realWALDir(ctx context.Context) string {
 // inspectRaft does all of that for the etcd as it is now. If the WAL cannot show that a suspect
 // file is harmless, it counts as beyond repair.
 func (r RaftReader) inspectRaft(ctx context.Context, p etcdprocess.Process,
-	running uint32) (raftconf.Finding, error) {
+	running, next uint32) (raftconf.Finding, error) {
 	e, err := r.Etcd(p, running)
 	if err != nil {
 		return raftconf.Finding{}, err
 	}
+	e.NextVersion = cmp.Or(next, e.NextVersion)
 	f, err := r.Files()
 	if err != nil {
 		return raftconf.Finding{}, err

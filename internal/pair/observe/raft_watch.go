@@ -41,6 +41,8 @@ func subjectOf(p etcdprocess.Process, member uint64) raftSubject {
 
 // raftWatch holds the latest finding on Raft's voters (P33). It outlasts a reload.
 type raftWatch struct {
+	installed installedEtcd // has a lock of its own
+
 	mu      sync.Mutex
 	subject raftSubject
 	found   raftconf.Finding
@@ -117,7 +119,7 @@ func (ins *Inspector) watchRaft(ctx context.Context) {
 	wait := RaftInterval
 	ins.poller.Every(ctx, RaftInterval, func(ctx context.Context, _ int) {
 		etcd := ins.cfg().Etcd.Process()
-		in, led := ins.raftInputs(etcd, last.voters)
+		in, led := ins.raftInputs(ctx, etcd, last.voters)
 		files, err := snapfile.List(ins.cfg().DataDir)
 		changed := in != last || !slices.Equal(files, lastFiles) || err != nil
 		due := changed || !again.IsZero() && time.Now().After(again)
@@ -142,16 +144,17 @@ func (ins *Inspector) watchRaft(ctx context.Context) {
 	})
 }
 
-func (ins *Inspector) raftInputs(etcd etcdprocess.Process,
+func (ins *Inspector) raftInputs(ctx context.Context, etcd etcdprocess.Process,
 	voters failover.Voters) (in raftInputs, led bool) {
 	o := ins.poller.Observation()
 	if o.Voters.Count != 0 {
 		voters = o.Voters
 	}
+	next := ins.nextVersion(ctx, etcd)
 	ins.raft.mu.Lock()
 	defer ins.raft.mu.Unlock()
 	in = raftInputs{subject: subjectOf(etcd, o.Member), running: ins.poller.RunningVersion(etcd),
-		next: ins.stateFile.Site().Version, voters: voters, locked: ins.agent.View().Locked,
+		next: next, voters: voters, locked: ins.agent.View().Locked,
 		repairs: ins.raft.repairs}
 	return in, o.Etcd == failover.EtcdHasLeader && o.StartID == ProcessID(etcd)
 }
@@ -162,7 +165,7 @@ func (ins *Inspector) renewFinding(ctx context.Context, etcd etcdprocess.Process
 	// The database gets a change a moment after etcd shows it.
 	db, dbErr := member.StoredMembership(ins.cfg().DataDir)
 	current := dbErr == nil && (in.voters.Count == 0 || failover.VotersOf(db.Members) == in.voters)
-	found, err := ins.agent.Raft().inspectRaft(ctx, etcd, in.running)
+	found, err := ins.agent.Raft().inspectRaft(ctx, etcd, in.running, in.next)
 	w := &ins.raft
 	w.mu.Lock()
 	before := w.found
@@ -221,15 +224,15 @@ func (ins *Inspector) EntriesToSnapshot() uint64 {
 // IsExposed says whether the log is exposed to the etcd that is installed at this moment.
 func (ins *Inspector) IsExposed(ctx context.Context) bool {
 	ins.poller.readProcess(ctx, 0)
-	next := ins.stateFile.Site().Version
+	etcd := ins.InspectAgain(ctx).Process.Process
+	next := ins.nextVersion(ctx, etcd)
 	ins.raft.mu.Lock()
 	known := ins.raft.next == next
 	ins.raft.mu.Unlock()
 	if known {
 		return ins.EntriesToSnapshot() > 0
 	}
-	etcd := ins.cfg().Etcd.Process()
-	found, err := ins.agent.Raft().inspectRaft(ctx, etcd, ins.poller.RunningVersion(etcd))
+	found, err := ins.agent.Raft().inspectRaft(ctx, etcd, ins.poller.RunningVersion(etcd), next)
 	if err != nil {
 		ins.log.Debug("Raft's voters are not known for the installed etcd", zap.Error(err))
 	}

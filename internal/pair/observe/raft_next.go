@@ -1,0 +1,52 @@
+package observe
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	etcdapi "twok/internal/etcd/api"
+	etcdprocess "twok/internal/etcd/process"
+)
+
+// This file finds the version of etcd's next start, by which a log is judged to be exposed (P33).
+
+// installedInterval is how often the agent looks for a new binary beside a running etcd.
+const installedInterval = 10 * time.Second
+
+// installedEtcd is the binary that will replace one process. In signal mode the state file has only
+// the version that runs.
+type installedEtcd struct {
+	mu      sync.Mutex
+	process etcdprocess.StartID
+	unit    etcdprocess.Service // as the checks have seen it last
+	version uint32              // zero: not known, as in a container
+	readAt  time.Time
+}
+
+func (i *installedEtcd) note(p etcdprocess.StartID, unit etcdprocess.Service, version string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.process = p
+	i.unit = unit
+	i.version = etcdapi.Minor(version)
+	i.readAt = time.Now()
+}
+
+// nextVersion is the minor version of etcd's next start. Only an etcd 3.5 is asked for its
+// successor, because beside a later one the stored version gives the stricter finding.
+func (ins *Inspector) nextVersion(ctx context.Context, etcd etcdprocess.Process) uint32 {
+	stored := ins.stateFile.Site().Version
+	if !etcd.Running || stored != etcdapi.Minor("3.5.0") {
+		return stored
+	}
+	i := &ins.raft.installed
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if i.process != etcd.StartID || time.Since(i.readAt) >= installedInterval {
+		i.process = etcd.StartID
+		i.version = etcdapi.Minor(ins.cfg().Etcd.Next(ctx, i.unit).Version)
+		i.readAt = time.Now()
+	}
+	return max(stored, i.version)
+}
