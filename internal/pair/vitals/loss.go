@@ -56,10 +56,11 @@ type Link struct {
 	snags debt // of those that have stalled or were repeated, for whatever cause
 	// repeats counts the probes that TCP has repeated for a cause that is still open. TCP also repeats
 	// a packet that only waits in a growing queue, and a later answer tells the two apart.
-	repeats   int
-	silent    bool             // the last probe has timed out, and the silence was counted
-	clean     [2]time.Duration // the times of the last answers without a repeated packet
-	stalledAt time.Time
+	repeats    int
+	lastRepeat time.Duration    // how long the last answer to such a probe took
+	silent     bool             // the last probe has timed out, and the silence was counted
+	clean      [2]time.Duration // the times of the last answers without a repeated packet
+	stalledAt  time.Time
 }
 
 // Answered takes in how long a probe took on its open connection, and whether TCP has repeated a
@@ -77,10 +78,17 @@ func (l *Link) Answered(now time.Time, took, stall time.Duration, repeated bool)
 			l.debt.add(true, linkWeight, linkLimit)
 		}
 	}
-	if !repeated {
-		l.repeats = 0 // if this answer is late, a queue explains them
+	if repeated {
+		l.lastRepeat = took
+		return
+	}
+	l.clean = [2]time.Duration{l.clean[1], took}
+	// One late answer may have been lost itself, and repeated by the other end. A queue delays the
+	// answer before it too, or has grown since the last repeated packet.
+	queued := l.Delay() >= l.times.lateAfter() || l.repeats > 0 && took >= l.lastRepeat
+	if !late || queued {
+		l.repeats = 0
 		l.debt.add(false, linkWeight, linkLimit)
-		l.clean = [2]time.Duration{l.clean[1], took}
 	}
 }
 

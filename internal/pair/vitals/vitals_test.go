@@ -187,3 +187,18 @@ func TestReadsForTestsAreLimited(t *testing.T) {
 		t.Errorf("%d reads are left for outages", reads)
 	}
 }
+
+// A lost answer is repeated by the other end, so it is late although this end has repeated nothing.
+// One such answer is no queue. These times are of a link that loses a fifth of its packets.
+func TestLostAnswerExplainsNoRepeats(t *testing.T) {
+	var l Link
+	for _, probe := range []struct {
+		took     time.Duration
+		repeated bool
+	}{{27, false}, {267, true}, {709, true}, {702, true}, {261, false}, {23, false}} {
+		l.Answered(epoch, probe.took*ms, 750*ms, probe.repeated)
+	}
+	if !l.Lossy(epoch) {
+		t.Errorf("three lost packets are overlooked: %+v", l)
+	}
+}
