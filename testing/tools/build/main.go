@@ -20,6 +20,7 @@ func main() {
 // one are the tools of one path and one release.
 var one = map[string]func(context.Context, io.Writer) (string, error){
 	"staticcheck": lab.Staticcheck, "versitygw": lab.Versitygw, "s3rver": lab.S3rver,
+	"actionlint": lab.Actionlint, "govulncheck": lab.Govulncheck,
 	"azurite": lab.Azurite, "fake-gcs-server": lab.FakeGCSServer,
 	"kube-apiserver": lab.KubeAPIServer, "kubeadm": lab.Kubeadm, "kubectl": lab.Kubectl, "coredns": lab.CoreDNS, "containerd": lab.Containerd,
 	"lighttpd": lab.Lighttpd, "nginx": lab.Nginx, "prometheus": lab.Prometheus, "promtool": lab.Promtool,
@@ -53,7 +54,7 @@ func run(ctx context.Context, args []string) int {
 			return 1
 		}
 	default:
-		fmt.Fprintln(os.Stderr, "usage: build etcd [3.5 3.6 3.7] | build staticcheck | build versitygw | build s3rver | build azurite | build fake-gcs-server | build kube-apiserver | build kubeadm | build kubectl | build coredns | build containerd | build lighttpd | build nginx | build prometheus | build mkfs")
+		fmt.Fprintln(os.Stderr, "usage: build etcd [3.5 3.6 3.7] | build staticcheck | build actionlint | build govulncheck | build versitygw | build s3rver | build azurite | build fake-gcs-server | build kube-apiserver | build kubeadm | build kubectl | build coredns | build containerd | build lighttpd | build nginx | build prometheus | build mkfs")
 		return 2
 	}
 	return 0
