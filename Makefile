@@ -33,12 +33,11 @@ PREFIX ?= /usr/local
 REGISTRY ?= localhost
 EXPERIMENTS ?= --total 5
 
-# The steps of the gate, and those that a release needs besides. The steps that need most programs
-# come late, so that build-tests can build those while the earlier steps wait for their servers.
-GATE := test test-proxy test-leader test-compat test-pods test-scenarios test-versions test-stores test-nodeloss test-routine \
-	test-platforms test-race build-tests lint test-models
-RELEASE := test-full test-stories test-packages test-platforms-full test-routine-full test-oldest test-upgrade proof test-safety test-safety-live test-proxy-full test-endpoints test-leader-full test-links test-kubernetes-full \
-	test-kubeadm test-patroni test-clouds test-remedies
+# testing/steps/list.go has the steps of each tier. GATE, NIGHTLY and RELEASE select some of them.
+GATE :=
+NIGHTLY :=
+RELEASE :=
+REUSE := true
 
 # The packages of the product that start goroutines.
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
@@ -96,6 +95,10 @@ dist: ## a release in dist/: archives, .deb, .rpm, image, manifests, SBOM; make 
 	@rm -rf dist
 	@go run ./build/dist --out dist --registry '$(REGISTRY)'
 
+.PHONY: publish
+publish: ## make dist, and a draft release with its files on GitHub; needs gh: make publish TAG=v0.4.0
+	@build/publish.sh "$${TAG:-}"
+
 tools: ## build the pinned etcd releases, the other tools of the tests and the linter
 	@go run ./testing/tools/build etcd
 	@go run ./testing/tools/build staticcheck
@@ -120,17 +123,41 @@ test: ## what a contributor runs: the short tests, on the newest etcd; make test
 	@echo "compiling the test runner; on a new machine everything together takes some minutes"
 	@go run ./testing/tools/maketest -short -parallel 3 $(PACKAGES)
 
-gate: ## what every change must pass, as root; some steps only: make gate GATE='lint test-race'
-	@IDLE='build-tests lint test-models' testing/tools/steps.sh $(GATE)
+.PHONY: nightly steps gate-new-home
 
-check-all: ## the tests that a release needs in addition to the gate, as root
-	@testing/tools/steps.sh $(RELEASE)
+bin/steps: FORCE
+	@go build -buildvcs=false -o $@ ./testing/steps/cmd
+
+steps: bin/steps ## list each step of the tests, with its tier and what it needs
+	@bin/steps
+
+gate: bin/steps ## what every change must pass, as root; some steps only: make gate GATE='lint test-race'
+	@exec bin/steps -reuse=$(REUSE) gate $(GATE)
+
+nightly: bin/steps ## the stories, the fault harness, mutants, fuzzing and cgroup v2; as root
+	@exec bin/steps -reuse=$(REUSE) nightly $(NIGHTLY)
+
+check-all: bin/steps ## all that a release needs, as root; the same command continues an interrupted run
+	@exec bin/steps -reuse=$(REUSE) check-all $(RELEASE)
+
+gate-new-home: ## the gate as on a new machine, with no tool and no package built before; as root
+	@exec .ci/run --cold
 
 .PHONY: build-tests
 build-tests: ## gate: build what the later steps run, while the first ones wait for their servers
 	@go run ./testing/tools/maketest -build -name test-versions $(VERSIONED)
 	@for tool in nfpm kustomize; do go tool -modfile=build/tools/go.mod -n $$tool >/dev/null; done
 	@go run ./testing/tools/maketest -build -name test-race -race -short $(CONCURRENT) ./testing/e2e
+
+# Each of these stories has shown a lost write, a second writer or a missed takeover in a release.
+REGRESSIONS := RebootWithoutAgentAfterUpgrade|InstalledEtcdExposesTheLog|WritesWithOutdatedVotersAreReported
+REGRESSIONS := $(REGRESSIONS)|SnapshotRestoredOnOneMember|ForcedByAFormerRecord|LostWritesOfSecondForcedClaim
+REGRESSIONS := $(REGRESSIONS)|ForcedRolledBackPair|V2Clients|TakeoverDuringAHold|EtcdUpgradedBeforeTwok
+REGRESSIONS := $(REGRESSIONS)|StoreForgetsAClaim
+
+.PHONY: test-regressions
+test-regressions: ## gate: the stories of testing/e2e that have shown a fault in a release
+	@go test -count=1 -timeout 30m -v -parallel 6 ./testing/e2e -run '^Test($(REGRESSIONS))$$'
 
 test-compat: ## gate: what was released still works, and what it stored still opens
 	@go test -count=1 ./testing/repo/compat
@@ -169,10 +196,13 @@ bench-proxy: bin/twok ## twok proxy beside HAProxy; as root: make bench-proxy PR
 		-run '^$$' -bench '$(PROXY_BENCH)' -benchtime $(PROXY_ROUNDS)x
 
 NODELOSS_TEST = TWOK_KUBERNETES=1 go test -count=1 -timeout 30m ./testing/e2e/nodeloss
-.PHONY: test-nodeloss mutants-nodeloss bench-nodeloss
+.PHONY: test-nodeloss test-nodeloss-race mutants-nodeloss bench-nodeloss
 
 test-nodeloss: ## gate: the node-loss controller against a real control plane
 	@$(NODELOSS_TEST)
+
+test-nodeloss-race: ## the same with the race detector; needs a C compiler
+	@CGO_ENABLED=1 $(NODELOSS_TEST) -race
 
 mutants-nodeloss: ## test-nodeloss notices each planted fault; some only: make mutants-nodeloss MUTANT=hold
 	@$(NODELOSS_TEST) -v -parallel 10 -run '^TestMutants$$/($(MUTANT))' -mutants
@@ -233,9 +263,8 @@ test-platforms-full: bin/dist ## all named platforms, Docker, and each pair of s
 
 .PHONY: test-kubeadm test-patroni
 test-patroni: bin/dist ## Debian's Patroni and PostgreSQL on a pair: partition, power loss, reboot; as root
-	@go test -c -o bin/test-patroni ./testing/e2e/patroni
 	@TWOK_DIST=$(CURDIR)/bin/dist TWOK_TEST_TIMEOUT=40m \
-		testing/tools/side-by-side.sh bin/test-patroni 2 /plain /Pigsty
+		testing/tools/side-by-side.sh ./testing/e2e/patroni 2 /plain /Pigsty
 
 test-kubeadm: bin/dist ## twok kubeadm on nodes of the real kubeadm: faults, upgrade, join, removal; as root
 	@TWOK_DIST=$(CURDIR)/bin/dist go test -count=1 -timeout 6h -v ./testing/kubernetes/kubeadm $(KUBERNETES_FLAGS)
@@ -256,7 +285,7 @@ test-oldest: ## failovers on the oldest etcd releases that twok supports, which 
 	@TWOK_OLDEST=1 go test -count=1 ./testing/e2e -run 'OldestReleases|PromotionThatIsNotStored'
 	@TWOK_OLDEST=1 go test -count=1 ./testing/e2e/assumptions -run Messages
 
-KUBERNETES_TEST = TWOK_KUBERNETES=$${TWOK_KUBERNETES:-1} go test -count=1 -timeout 2h
+KUBERNETES_TEST = TWOK_KUBERNETES=$(or $(TWOK_KUBERNETES),1) go test -count=1 -timeout 2h
 
 test-kubernetes: bin/twok ## the manifests on a real kube-apiserver and on a cluster of two nodes; as root
 	@$(KUBERNETES_TEST) ./arbiter/configmap $(KUBERNETES_FLAGS)
@@ -278,9 +307,8 @@ test-leader: ## gate: twok leader through one partition of three real members; a
 
 # The busy machine comes last and alone, because it would starve the others.
 test-leader-full: ## twok leader in every partition and fault, six clusters at a time; as root
-	@go test -c -o bin/test-leader ./testing/e2e/leader
-	@TWOK_LEADER=1 testing/tools/side-by-side.sh bin/test-leader 6 $(LEADER_TESTS)
-	@TWOK_LEADER=1 bin/test-leader -test.v -test.run BusyMachine
+	@TWOK_LEADER=1 testing/tools/side-by-side.sh ./testing/e2e/leader 6 $(LEADER_TESTS)
+	@TWOK_LEADER=1 go test -count=1 -v ./testing/e2e/leader -run BusyMachine
 
 bench-leader: bin/twok ## twok leader beside plain etcd; as root: make bench-leader LEADER_BENCH=Cut LEADER_ROUNDS=9
 	@TWOK_BENCH_PROGRAM=$(CURDIR)/bin/twok go test -timeout 3h ./testing/bench/leader \
@@ -296,10 +324,9 @@ LINKS_FOR ?= 10m
 
 # Nine apiservers start at once, and over slow links that takes minutes.
 test-links: ## no needless reaction on any link profile in ten minutes; as root: make test-links LINKS_FOR=1m
-	@go test -c -o bin/test-links ./testing/e2e/links
 	@TWOK_LINKS_FOR=$(LINKS_FOR) TWOK_KUBERNETES=1 TWOK_TEST_TIMEOUT=1h \
-		testing/tools/side-by-side.sh bin/test-links 3 /cities /far /lossy
-	@TWOK_LINKS_FOR=$(LINKS_FOR) bin/test-links -test.v -test.run RejoinFromAfar
+		testing/tools/side-by-side.sh ./testing/e2e/links 3 /cities /far /lossy
+	@TWOK_LINKS_FOR=$(LINKS_FOR) go test -count=1 -timeout 1h -v ./testing/e2e/links -run RejoinFromAfar
 
 matrix: bin/twok ## every fault on every etcd release with etcd's own timing
 	@go run ./testing/bench/figures
@@ -328,6 +355,14 @@ lint: ## formatting, vet, staticcheck and the rules for imports
 	$$(go run ./testing/tools/build staticcheck) ./...
 	go test ./testing/repo/layout
 
+.PHONY: lint-workflows vulncheck
+lint-workflows: ## gate: actionlint on the workflows of GitHub Actions
+	@"$$(go run ./testing/tools/build actionlint)"
+
+vulncheck: ## known vulnerabilities in the code that twok calls; asks Go's vulnerability database
+	@"$$(go run ./testing/tools/build govulncheck)" $(if $(VULNDB),-db '$(VULNDB)') \
+		./cmd/twok ./arbiter/... ./rejoin ./walsurgery
+
 .PHONY: docs
 docs: ## regenerate the generated parts of docs/: commands and flags, reasons, checks, metrics, rules
 	@go test -count=1 ./cmd/twok -run '^TestReference$$' -update
@@ -337,6 +372,22 @@ rules: ## each rule of the protocol is taken away, and a test notices it
 	@go run ./testing/model/mutants -v -checks tables -keys testing/model/mutants/rules.txt
 	@go test -count=1 ./testing/model/explore -run '^Test(Replay|Recorded)$$'
 	@go test -count=1 ./testing/model/sim -run '^Test(Rules|Blind)$$'
+
+FUZZ_RUNS ?= 200000
+# A number of runs, because Go sometimes reports the end of a time limit as a failure.
+FUZZ = go test -timeout 0 -run '^$$' -fuzztime $(FUZZ_RUNS)x -fuzzminimizetime 20x
+.PHONY: fuzz test-wal-long test-failpoints
+
+fuzz: ## each fuzz target: make fuzz FUZZ_RUNS=1000000
+	@$(FUZZ) ./arbiter -fuzz '^FuzzDecode$$'
+	@$(FUZZ) ./walsurgery -fuzz '^FuzzSegment$$'
+	@$(FUZZ) ./walsurgery -fuzz '^FuzzRecords$$'
+
+test-wal-long: ## the long forms of walsurgery's tests, with every fault on every line of etcd
+	@TWOK_LONG=1 go run ./testing/tools/maketest -name test-wal-long -timeout 2h ./walsurgery
+
+test-failpoints: ## gate: the failpoints, which exist only with their build tag
+	@go test -count=1 -tags failpoints ./internal/failpoint
 
 proof: ## the machine checks of the safety argument
 	testing/tools/proof.sh 300s
@@ -353,6 +404,7 @@ bin/scenario: FORCE
 test-network:
 	@if [ "$${TWOK_HARNESS:-}" = proxy ]; then echo "left out, TWOK_HARNESS=proxy: the tests of testing/lab/network, cluster and disk, which need namespaces"; \
 	else TWOK_SAFETY=1 go test -count=1 ./testing/lab/network ./testing/lab/cluster ./testing/lab/disk; fi
+	@TWOK_SAFETY=1 go test -count=1 ./testing/chaos/scenario -run 'TestSafety/^cut-both$$/pair/3.7/serve/signal'
 
 # exec, so that a signal reaches the program and not make's shell.
 test-safety: bin/twok bin/scenario test-network ## faults on real pairs in network namespaces, checked for lost writes; 35 minutes, as root (testing/chaos/README.md)

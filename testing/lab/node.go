@@ -46,7 +46,7 @@ func Long(t testing.TB) {
 }
 
 // Missing ends a test whose prerequisite this machine lacks; remedy says what to install. The test
-// fails in `make gate` and `make check-all`, which set TWOK_GATE. Elsewhere it is skipped.
+// fails in the step of a tier, which sets TWOK_GATE. Elsewhere it is skipped.
 func Missing(t testing.TB, remedy string) {
 	t.Helper()
 	if os.Getenv("TWOK_GATE") != "" {

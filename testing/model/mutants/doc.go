@@ -4,6 +4,7 @@
 //	go run ./testing/model/mutants              the whole pass
 //	go run ./testing/model/mutants -run REGEXP  the mutants whose key matches
 //	go run ./testing/model/mutants -keys FILE   the mutants that FILE lists, in the format of survivors.txt
+//	go run ./testing/model/mutants -part 3-of-8 an eighth of them, from all files
 //	go run ./testing/model/mutants -list        print the keys, run nothing
 //
 // rules.txt has a mutant for each rule of the protocol; make rules runs those.

@@ -22,6 +22,7 @@ func main() {
 	flag.StringVar(&o.match, "run", "", "only mutants whose key matches this expression")
 	flag.StringVar(&o.keys, "keys", "", "only the mutants of this file, in the format of survivors.txt")
 	flag.StringVar(&o.checks, "checks", "", "only checks whose name matches this expression (a mutant that they leave alive may yet be killed by the others)")
+	flag.Func("part", "only this share of the mutants, such as `3-of-8`", o.part.set)
 	flag.BoolVar(&o.list, "list", false, "print the keys and run nothing")
 	flag.BoolVar(&o.verbose, "v", false, "print how each mutant ended")
 	flag.IntVar(&o.workers, "j", 2, "mutants at a time")
@@ -38,6 +39,7 @@ type options struct {
 	root, match, keys, checks string
 	list, verbose             bool
 	workers                   int
+	part                      part
 }
 
 // maxMemory bounds the address space of a process: a mutant that allocates for ever ends itself.
@@ -145,7 +147,7 @@ func choose(all []mutant, o options) ([]mutant, error) {
 	}
 	var out []mutant
 	for _, m := range all {
-		if re.MatchString(m.key) && (keys == nil || keys[m.key]) {
+		if re.MatchString(m.key) && (keys == nil || keys[m.key]) && o.part.has(m.key) {
 			out = append(out, m)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 const raceLog = "data-race"
 
 // haveCompiler says whether there is the C compiler that the race detector needs. If there is none,
-// it says so on out, in the words that testing/tools/steps.sh counts as a skipped step.
+// it says so on out, in the words that package steps takes for a step that was left out.
 func haveCompiler(ctx context.Context, out io.Writer) (bool, error) {
 	text, err := exec.CommandContext(ctx, "go", "env", "CC").Output()
 	if err != nil {

@@ -1,0 +1,20 @@
+// Package steps has the list of the project's test steps, and runs a tier of them.
+//
+//	make gate                        every step of the gate that has not passed with these inputs
+//	make nightly NIGHTLY='fuzz rules'  only these
+//	make check-all REUSE=false       everything again
+//
+// A step is a target of the Makefile. [List] gives it a tier, and says what it needs and reads.
+// testing/repo/tiers checks that every test belongs to a step.
+//
+// Each attempt leaves STEP/HASH/TIME.log and TIME.json in the directory "steps" of the tool cache.
+// HASH covers the step's commands, the files that it reads, the tests' variables, Go and the
+// kernel.
+//
+// # Invariants
+//
+//  1. A run succeeds only if each of its steps has passed. One that was left out has not.
+//  2. A verdict is reused only if the last attempt with the same inputs has passed, and those
+//     inputs were still the same at its end.
+//  3. No attempt replaces the log of another, and a pass names the failures before it.
+package steps
