@@ -14,9 +14,9 @@ import (
 // installedInterval is how often the agent looks for a new binary beside a running etcd.
 const installedInterval = 10 * time.Second
 
-// installedEtcd is the binary that will replace one process. In signal mode the state file has only
+// nextBinary is the binary that will replace one process. In signal mode the state file has only
 // the version that runs.
-type installedEtcd struct {
+type nextBinary struct {
 	mu      sync.Mutex
 	process etcdprocess.StartID
 	unit    etcdprocess.Service // as the checks have seen it last
@@ -24,7 +24,7 @@ type installedEtcd struct {
 	readAt  time.Time
 }
 
-func (i *installedEtcd) note(p etcdprocess.StartID, unit etcdprocess.Service, version string) {
+func (i *nextBinary) note(p etcdprocess.StartID, unit etcdprocess.Service, version string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.process = p

@@ -41,7 +41,7 @@ func subjectOf(p etcdprocess.Process, member uint64) raftSubject {
 
 // raftWatch holds the latest finding on Raft's voters (P33). It outlasts a reload.
 type raftWatch struct {
-	installed installedEtcd // has a lock of its own
+	installed nextBinary // has a lock of its own
 
 	mu      sync.Mutex
 	subject raftSubject
