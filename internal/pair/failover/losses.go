@@ -75,7 +75,9 @@ func holdsOwnWrites(rec arbiter.Record, d Data) bool {
 // it is overridden, because its rejoin may be far away.
 func (s *State) LosesWrites(before Phase) (member uint64) {
 	self := s.facts().Self
-	ledAlone := before == Alone && s.Phase == Fenced || s.Data.NeedsNobody
+	// Once a rejoin has replaced the data, Obs no longer shows whether those were the pair's.
+	replaced := s.Phase == Preparing && s.Obs.Member != self
+	ledAlone := before == Alone && s.Phase == Fenced || s.Data.NeedsNobody && !replaced
 	ofPair := !s.foreign() && !s.Obs.Founded
 	overridden := ledAlone && ofPair && s.recordCurrent() && Supersedes(&s.Rec, s.Tok, self)
 	rejoinsWith := s.Phase == Preparing && holdsOwnWrites(s.Rec, s.Data)

@@ -70,7 +70,11 @@ func TestLosesWrites(t *testing.T) {
 		"another cluster":         {Alone, func(s *State) { s.Rec.ClusterID++ }, 0},
 		"left out of a move":      {Alone, func(s *State) { s.Rec.ID = "new" }, idA},
 		"a restored token":        {Alone, func(s *State) { s.Rec.ID, s.Tok.Cluster = "new", 1 }, 0},
-		"an interrupted move":     {Alone, func(s *State) { s.Rec.ID, s.Rec.Reason = "new", reboundReason }, 0},
+		"the rejoin has just replaced a restored cluster": {Preparing, func(s *State) {
+			s.Phase = Preparing
+			s.Data = Data{Member: 0x77, NeedsNobody: true}
+		}, 0},
+		"an interrupted move": {Alone, func(s *State) { s.Rec.ID, s.Rec.Reason = "new", reboundReason }, 0},
 	} {
 		s := overriddenA()
 		if c.change(&s); s.LosesWrites(c.before) != c.want {
