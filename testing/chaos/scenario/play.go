@@ -196,7 +196,12 @@ func (p *play) run(ctx context.Context) error {
 		}
 		if played == nil {
 			p.r.Trace = p.traced()
-			played = errors.Join(f.CheckClaims(p.r.Claims),
+			// No trace has the claim of an agent that was killed before it read that claim back.
+			claims := p.r.Claims
+			if final.Record != nil && final.Record.Generation > 1 {
+				claims = max(claims, 1)
+			}
+			played = errors.Join(f.CheckClaims(claims),
 				appendsBeginTerms(p.c.Site("a").DataDir), appendsBeginTerms(p.c.Site("b").DataDir))
 		}
 	}
