@@ -131,7 +131,7 @@ bin/steps: FORCE
 steps: bin/steps ## list each step of the tests, with its tier and what it needs
 	@bin/steps
 
-gate: bin/steps ## what every change must pass, as root; some steps only: make gate GATE='lint test-race'
+gate: bin/steps ## what every change must pass, as root; some steps only: make gate GATE='lint test-compat'
 	@exec bin/steps -reuse=$(REUSE) gate $(GATE)
 
 nightly: bin/steps ## the stories, the fault harness, mutants, fuzzing and cgroup v2; as root
@@ -144,20 +144,18 @@ gate-new-home: ## the gate as on a new machine, with no tool and no package buil
 	@exec .ci/run --cold
 
 .PHONY: build-tests
-build-tests: ## gate: build what the later steps run, while the first ones wait for their servers
+build-tests: ## build in advance what test-versions, test-race and dist run
 	@go run ./testing/tools/maketest -build -name test-versions $(VERSIONED)
 	@for tool in nfpm kustomize; do go tool -modfile=build/tools/go.mod -n $$tool >/dev/null; done
 	@go run ./testing/tools/maketest -build -name test-race -race -short $(CONCURRENT) ./testing/e2e
 
 # Each of these stories has shown a lost write, a second writer or a missed takeover in a release.
-REGRESSIONS := RebootWithoutAgentAfterUpgrade|InstalledEtcdExposesTheLog|WritesWithOutdatedVotersAreReported
-REGRESSIONS := $(REGRESSIONS)|SnapshotRestoredOnOneMember|ForcedByAFormerRecord|LostWritesOfSecondForcedClaim
-REGRESSIONS := $(REGRESSIONS)|ForcedRolledBackPair|V2Clients|TakeoverDuringAHold|EtcdUpgradedBeforeTwok
-REGRESSIONS := $(REGRESSIONS)|StoreForgetsAClaim
+REGRESSIONS := V2Clients|RebootWithoutAgentAfterUpgrade|SnapshotRestoredOnOneMember|ForcedByAFormerRecord
+REGRESSIONS := $(REGRESSIONS)|LostWritesOfSecondForcedClaim|TakeoverDuringAHold|EtcdUpgradedBeforeTwok
 
 .PHONY: test-regressions
 test-regressions: ## gate: the stories of testing/e2e that have shown a fault in a release
-	@go test -count=1 -timeout 30m -v -parallel 6 ./testing/e2e -run '^Test($(REGRESSIONS))$$'
+	@go test -count=1 -timeout 30m -v ./testing/e2e -run '^Test($(REGRESSIONS))$$'
 
 test-compat: ## gate: what was released still works, and what it stored still opens
 	@go test -count=1 ./testing/repo/compat
@@ -165,14 +163,14 @@ test-compat: ## gate: what was released still works, and what it stored still op
 test-models: ## gate: the saved counterexamples, and the explorer and the simulation with fixed seeds
 	@go test -count=1 ./internal/pair/failover ./testing/model/explore ./testing/model/sim
 
-test-race: ## gate: the race detector on the packages that start goroutines; needs a C compiler
+test-race: ## the race detector on the packages that start goroutines; needs a C compiler
 	@go run ./testing/tools/maketest -name test-race -race -short -skip '$(RACE_SKIP)' $(CONCURRENT) ./testing/e2e
 
-test-versions: ## gate: the WAL, the data directory and the assumptions on every etcd line
+test-versions: ## the WAL, the data directory and the assumptions on every etcd line
 	@go run ./testing/tools/maketest -name test-versions -parallel 3 $(VERSIONED)
 
 # The two slowest tests of the ConfigMap are left to test-kubernetes.
-test-stores: ## gate: the arbiters on real S3, etcd, web and Kubernetes API servers
+test-stores: ## the arbiters on real S3, etcd, web and Kubernetes API servers
 	@TWOK_KUBERNETES=1 go run ./testing/tools/maketest -name test-stores -parallel 3 \
 		-skip '^Test(ConformanceNamed|PlaceOnRealEtcd)$$' ./arbiter/... ./testing/e2e/stores
 

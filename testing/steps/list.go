@@ -14,26 +14,24 @@ var (
 var List = []Step{
 	{Target: "test", Tier: Test},
 
-	// The steps that need most programs come late, so that build-tests can build those meanwhile.
 	{Target: "test-proxy", Tier: Gate, Needs: namespaces, Reads: Product},
 	{Target: "test-leader", Tier: Gate, Needs: namespaces, Reads: Product},
 	{Target: "test-compat", Tier: Gate, Needs: namespaces},
 	{Target: "test-pods", Tier: Gate, Needs: clusters, Reads: Product},
 	{Target: "test-scenarios", Tier: Gate, Needs: namespaces, Reads: Product},
 	{Target: "test-regressions", Tier: Gate, Reads: Product},
-	{Target: "test-versions", Tier: Gate, Needs: servers, Reads: Product},
-	{Target: "test-stores", Tier: Gate, Needs: []Need{apt, node, kubernetes}, Reads: Product},
 	{Target: "test-nodeloss", Tier: Gate, Needs: []Need{kubernetes}, Reads: Product},
 	{Target: "test-routine", Tier: Gate, Needs: machines, Reads: Product},
 	{Target: "test-platforms", Tier: Gate, Needs: machines, Reads: Product},
-	{Target: "test-race", Tier: Gate, Needs: []Need{compiler}, Reads: Product},
-	{Target: "build-tests", Tier: Gate, Needs: servers, Reads: Product, Idle: true},
 	{Target: "lint", Tier: Gate, Idle: true},
 	{Target: "lint-workflows", Tier: Gate, Needs: []Need{actionlint}, Idle: true},
 	{Target: "test-failpoints", Tier: Gate, Reads: Product, Idle: true},
 	{Target: "test-models", Tier: Gate, Reads: Models, Idle: true},
 
 	{Target: "gate-new-home", Tier: Nightly, Needs: everything},
+	{Target: "test-versions", Tier: Nightly, Needs: servers, Reads: Product},
+	{Target: "test-stores", Tier: Nightly, Needs: []Need{apt, node, kubernetes}, Reads: Product},
+	{Target: "test-race", Tier: Nightly, Needs: []Need{compiler}, Reads: Product},
 	{Target: "test-stories", Tier: Nightly, Needs: everything, Reads: Product},
 	{Target: "test-safety", Tier: Nightly, Needs: namespaces, Reads: Product},
 	{Target: "test-safety-live", Tier: Nightly, Needs: namespaces, Reads: Product},
@@ -43,7 +41,8 @@ var List = []Step{
 	{Target: "proof", Tier: Nightly, Reads: Models}, // not idle, because it has a budget of time
 	{Target: "fuzz", Tier: Nightly, Reads: Models},  // Go takes a starved worker for one that hangs
 	{Target: "rules", Tier: Nightly, Reads: Models, Idle: true},
-	{Target: "mutants", Tier: Nightly, Reads: Models, Idle: true},
+	{Target: "mutants", Tier: Nightly, Reads: Models, Idle: true,
+		PartSetting: "MUTANTS=-part %s", Parts: []string{"1-of-4", "2-of-4", "3-of-4", "4-of-4"}},
 
 	{Target: "test-full", Tier: CheckAll, Needs: everything},
 	{Target: "test-packages", Tier: CheckAll, Needs: machines},
