@@ -1,11 +1,9 @@
 package lab
 
 import (
-	"bytes"
-	"cmp"
-	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,9 +18,7 @@ import (
 // are empty. Of the system's units it has only the journal and D-Bus.
 type Machine struct {
 	*Systemd
-	Name string
-	// Timeout ends a command that hangs. Zero means WaitTimeout.
-	Timeout time.Duration
+	*Shell
 
 	place    *Place
 	hardware Hardware
@@ -119,7 +115,8 @@ func (h Hardware) StartMachine(t testing.TB, place *Place, site string) *Machine
 	if _, err := exec.LookPath("dbus-daemon"); err != nil {
 		Missing(t, "install dbus")
 	}
-	m := &Machine{Systemd: &Systemd{TB: t}, Name: site, place: place, hardware: h}
+	m := &Machine{Systemd: &Systemd{TB: t}, place: place, hardware: h}
+	m.Shell = &Shell{Name: site, t: t, execute: m.execute}
 	t.Cleanup(m.end)
 	m.PowerOn()
 	t.Cleanup(func() {
@@ -176,65 +173,17 @@ func (m *Machine) ShutDown() {
 const shutDown = "systemctl start --job-mode=replace-irreversibly shutdown.target\n" +
 	"while systemctl list-jobs --no-legend | grep -q .; do sleep 0.1; done\n"
 
-func (m *Machine) shell(commands string) *exec.Cmd {
+func (m *Machine) execute(commands string, input io.Reader, limit time.Duration,
+) ([]byte, int, error) {
 	cmd := exec.Command("nsenter", "-t", strconv.Itoa(m.pid), "-p", "-m", "-C", "-n", "-u", "-i",
-		"timeout", fmt.Sprint(cmp.Or(m.Timeout, WaitTimeout).Seconds()), "bash", "-euc", "cd; "+commands)
+		"timeout", fmt.Sprint(limit.Seconds()), "bash", "-euc", "cd; "+commands)
 	cmd.Env = []string{"HOME=/root", "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin"}
-	return cmd
-}
-
-// Try runs commands in root's shell, and returns all that they print and their exit code.
-func (m *Machine) Try(commands string) (string, int) {
-	m.Helper()
-	cmd := m.shell(commands)
+	cmd.Stdin = input
 	out, err := cmd.CombinedOutput()
-	if err != nil && !errors.As(err, new(*exec.ExitError)) {
-		m.Fatalf("%s: %s: %v", m.Name, commands, err)
+	if errors.As(err, new(*exec.ExitError)) {
+		err = nil
 	}
-	return string(out), cmd.ProcessState.ExitCode()
-}
-
-// Run is Try for commands that must succeed.
-func (m *Machine) Run(commands string) string {
-	m.Helper()
-	out, code := m.Try(commands)
-	if code != 0 {
-		m.Fatalf("%s: %s: exit %d:\n%s", m.Name, commands, code, out)
-	}
-	return out
-}
-
-// Says runs commands, and expects an exit code and these texts in what they print.
-func (m *Machine) Says(commands string, code int, texts ...string) string {
-	m.Helper()
-	out, got := m.Try(commands)
-	m.Logf("%s# %s\n%s", m.Name, commands, out)
-	if got != code {
-		m.Fatalf("exit %d, want %d", got, code)
-	}
-	for _, text := range texts {
-		if !strings.Contains(out, text) {
-			m.Errorf("that lacks %q", text)
-		}
-	}
-	return out
-}
-
-// Eventually repeats commands until they succeed.
-func (m *Machine) Eventually(commands string) (out string) {
-	m.Helper()
-	err := Retry(Context(m.TB), m.Name+": "+commands, func(context.Context) error {
-		var code int
-		if out, code = m.Try(commands); code != 0 {
-			time.Sleep(time.Second)
-			return fmt.Errorf("exit %d: %s", code, out)
-		}
-		return nil
-	})
-	if err != nil {
-		m.Fatal(err)
-	}
-	return out
+	return out, cmd.ProcessState.ExitCode(), err
 }
 
 // Reboot stops all services in the order of a shutdown, runs commands, and starts the enabled ones
@@ -242,14 +191,4 @@ func (m *Machine) Eventually(commands string) (out string) {
 func (m *Machine) Reboot(meanwhile string) {
 	m.Helper()
 	m.Run(shutDown + meanwhile + "\nsystemctl start multi-user.target")
-}
-
-// Put writes a file of the machine, and the directories above it.
-func (m *Machine) Put(path string, data []byte, mode os.FileMode) {
-	m.Helper()
-	cmd := m.shell(fmt.Sprintf("install -D -m %o /dev/stdin %q", mode, path))
-	cmd.Stdin = bytes.NewReader(data)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		m.Fatalf("%s: write %s: %v: %s", m.Name, path, err, out)
-	}
 }

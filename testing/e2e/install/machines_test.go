@@ -10,20 +10,17 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
 
 	"twok/internal/pair/agent"
-	"twok/internal/release"
 	"twok/testing/lab"
+	"twok/testing/lab/fleet"
 	"twok/testing/lab/network"
 )
 
-var dist = os.Getenv("TWOK_DIST")
-
-func TestMain(m *testing.M) { os.Exit(network.RunTests(m, dist != "", buildTools)) }
+func TestMain(m *testing.M) { os.Exit(network.RunTests(m, fleet.Enabled(), buildTools)) }
 
 // member is a machine with an etcd that its operator has set up, before twok came.
 type member struct {
@@ -35,7 +32,7 @@ type member struct {
 // world is a pair with mutual TLS under load, and a third machine.
 type world struct {
 	*testing.T
-	net    *network.Network
+	net    *fleet.Fleet
 	third  *lab.Machine
 	a, b   member
 	tls    *lab.TLS
@@ -78,17 +75,12 @@ func (w *world) secondHost(m member) string {
 // newWorld gives a an etcd as Debian configures one, by variables. The etcd of b has flags, another
 // unit, user and directory, and nothing starts it again.
 func newWorld(t *testing.T, etcd string, options ...func(*world)) *world {
-	if dist == "" {
-		t.Skip("make test-packages runs this")
-	}
+	fleet.Want(t, "test-packages")
 	w := &world{T: t, etcd: etcd, moved: map[string]string{}}
 	for _, option := range options {
 		option(w)
 	}
-	var err error
-	w.net, err = network.New(t.Context(), network.Config{Sites: []string{"a", "b", "third"}})
-	w.must(err)
-	t.Cleanup(func() { w.must(w.net.Close()) })
+	w.net = fleet.New(t, network.Config{Sites: []string{"a", "b", "third"}})
 	w.third = w.boot("third")
 	w.a = member{w.boot("a"), "etcd.service", "etcd", "/var/lib/etcd/default", "/usr/bin/etcd"}
 	w.b = member{w.boot("b"), "store.service", "kv", "/srv/kv data", ""}
@@ -132,11 +124,7 @@ func (w *world) boot(site string) *lab.Machine {
 	if w.disks {
 		hardware.Disk = w.TempDir()
 	}
-	m := hardware.StartMachine(w.T, w.net.Place(), site)
-	deb := fmt.Sprintf("twok_%s_%s.deb", release.Version, runtime.GOARCH)
-	m.Put("/root/"+deb, w.read(filepath.Join(dist, deb)), 0o644)
-	m.Run("echo " + w.net.Host("third") + " arbiter.example >>/etc/hosts")
-	return m
+	return w.net.Boot(site, hardware)
 }
 
 func (w *world) etcdSettings(m member) [][2]string {
@@ -173,11 +161,7 @@ func (w *world) startEtcd(m member, settings string) {
 // written waits for a write that begins after the call.
 func (w *world) written() {
 	w.Helper()
-	select {
-	case <-w.writer.NextAck():
-	case <-time.After(lab.WaitTimeout):
-		w.Fatal("no write is acknowledged")
-	}
+	fleet.WaitForWrite(w.T, w.writer)
 }
 
 func (w *world) audit() {
@@ -187,11 +171,7 @@ func (w *world) audit() {
 		members = append(members, lab.AuditMember{Name: m.Name, TLS: w.tls,
 			ClientURL: w.url(m, "2379"), PeerURL: w.url(m, "2380")})
 	}
-	r, err := lab.Audit(lab.Context(w.T), w.writer, members)
-	w.must(err)
-	if w.Log(r); !r.OK() || r.Acked == 0 {
-		w.Fatal("the audit failed")
-	}
+	fleet.Audit(w.T, w.writer, members)
 }
 
 // until waits for a state of a member's agent.

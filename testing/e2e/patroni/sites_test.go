@@ -8,18 +8,15 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"strings"
 	"testing"
 
-	"twok/internal/release"
 	"twok/testing/lab"
+	"twok/testing/lab/fleet"
 	"twok/testing/lab/network"
 )
 
-var dist = os.Getenv("TWOK_DIST")
-
-func TestMain(m *testing.M) { os.Exit(network.RunTests(m, dist != "", download)) }
+func TestMain(m *testing.M) { os.Exit(network.RunTests(m, fleet.Enabled(), download)) }
 
 // downloadScript fetches the packages, with all that this machine lacks for them. It installs nothing.
 // Patroni's client needs idna for TLS.
@@ -55,7 +52,7 @@ func download(ctx context.Context) error {
 // sites are the two machines, and the arbiter's.
 type sites struct {
 	*testing.T
-	net  *network.Network
+	net  *fleet.Fleet
 	a, b *lab.Machine
 	// pigsty gives etcd TLS and passwords, as that project's role does.
 	pigsty    bool
@@ -128,17 +125,12 @@ WantedBy=multi-user.target
 
 // newSites has Patroni on a pair without agents. The primary is at a, or with pigsty at b.
 func newSites(t *testing.T, pigsty bool) *sites {
-	if dist == "" {
-		t.Skip("make test-patroni runs this")
-	}
+	fleet.Want(t, "test-patroni")
 	s := &sites{T: t, pigsty: pigsty}
 	cities, err := network.ProfileNamed("cities")
 	s.must(err)
-	s.net, err = network.New(t.Context(), network.Config{Sites: []string{"a", "b", "arbiter"}, Links: cities})
-	s.must(err)
-	t.Cleanup(func() { s.must(s.net.Close()) })
-	third := s.boot("arbiter")
-	s.joinToken = third.Run("twok service install arbiter --host arbiter.example 2>&1 | tail -n 1")
+	s.net = fleet.New(t, network.Config{Sites: []string{"a", "b", "arbiter"}, Links: cities})
+	s.joinToken = fleet.InstallArbiter(s.boot("arbiter").Shell, fleet.ArbiterHost)
 	s.a = s.boot("a")
 	s.b = s.boot("b")
 	scheme, flags := "http", ""
@@ -173,13 +165,9 @@ func (s *sites) first() *lab.Machine {
 func (s *sites) boot(site string) *lab.Machine {
 	shared, err := lab.CacheDir("patroni")
 	s.must(err)
-	m := lab.Hardware{Disk: s.TempDir(), Shared: shared}.StartMachine(s.T, s.net.Place(), site)
-	deb := fmt.Sprintf("twok_%s_%s.deb", release.Version, runtime.GOARCH)
-	m.Put("/root/"+deb, s.read(filepath.Join(dist, deb)), 0o644)
-	for _, name := range []string{"a", "b", "arbiter"} {
-		m.Run(fmt.Sprintf("echo %s %[2]s.example %[2]s >>/etc/hosts", s.net.Host(name), name))
-	}
-	m.Run("apt install ./twok_*.deb")
+	m := s.net.Boot(site, lab.Hardware{Disk: s.TempDir(), Shared: shared})
+	m.Run(`sed -i -E 's/ (.*)\.example$/& \1/' /etc/hosts`) // the machines' host names resolve too
+	fleet.InstallPackage(m.Shell)
 	return m
 }
 

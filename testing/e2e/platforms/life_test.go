@@ -12,6 +12,7 @@ import (
 
 	"twok/internal/pair/agent"
 	"twok/testing/lab"
+	"twok/testing/lab/fleet"
 	"twok/testing/lab/network"
 )
 
@@ -236,11 +237,7 @@ func (w *world) remove() {
 // written waits for a write that begins after the call.
 func (w *world) written() {
 	w.Helper()
-	select {
-	case <-w.writer.NextAck():
-	case <-time.After(lab.WaitTimeout):
-		w.Fatal("no write is acknowledged")
-	}
+	fleet.WaitForWrite(w.T, w.writer)
 	if w.usesV2 {
 		w.writeV2()
 	}
@@ -254,11 +251,7 @@ func (w *world) audit() {
 		members = append(members,
 			lab.AuditMember{Name: m.Name, TLS: w.tls, Login: w.client, ClientURL: m.clientURL()})
 	}
-	r, err := lab.Audit(lab.Context(w.T), w.writer, members)
-	w.must(err)
-	if w.Log(r); !r.OK() || r.Acked == 0 {
-		w.Fatal("the audit failed")
-	}
+	fleet.Audit(w.T, w.writer, members)
 	if w.usesV2 {
 		w.auditV2()
 	}

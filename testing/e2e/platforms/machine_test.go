@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -17,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"twok/internal/pair/agent"
-	"twok/internal/release"
 	"twok/testing/lab"
+	"twok/testing/lab/fleet"
 	"twok/testing/lab/network"
 )
 
@@ -26,7 +25,7 @@ import (
 type world struct {
 	*testing.T
 	setup
-	net    *network.Network
+	net    *fleet.Fleet
 	a, b   *machine
 	third  *machine // nil unless it runs twok's own arbiter
 	access storeAccess
@@ -48,17 +47,10 @@ type machine struct {
 
 func newWorld(t *testing.T, s setup) *world {
 	w := &world{T: t, setup: s}
-	var err error
 	sites := []string{"a", "b", lab.ArbiterSite}
-	w.net, err = network.New(t.Context(), network.Config{Sites: sites, V6: s.hosts == "ipv6"})
-	w.must(err)
-	t.Cleanup(func() { w.must(w.net.Close()) })
-	names := "127.0.0.1 localhost\n"
-	for _, site := range sites {
-		names += w.net.Host(site) + " " + site + ".example\n"
-	}
+	w.net = fleet.New(t, network.Config{Sites: sites, V6: s.hosts == "ipv6"})
 	hosts := filepath.Join(t.TempDir(), "hosts")
-	w.must(os.WriteFile(hosts, []byte(names), 0o644))
+	w.must(os.WriteFile(hosts, w.net.HostsFile(), 0o644))
 	w.must(unix.Mount(hosts, "/etc/hosts", "", unix.MS_BIND, "")) // this process has its own mounts
 
 	w.a, w.b = w.boot("a"), w.boot("b")
@@ -95,11 +87,8 @@ func (w *world) boot(site string) *machine {
 		w.must(err)
 		hardware.Shared, hardware.Containers = files, true
 	}
-	m := &machine{Machine: hardware.StartMachine(w.T, w.net.Place(), site), w: w}
-	m.Put("/etc/hosts", w.read("/etc/hosts"), 0o644)
-	deb := fmt.Sprintf("twok_%s_%s.deb", release.Version, runtime.GOARCH)
-	m.Put("/root/"+deb, w.read(filepath.Join(dist, deb)), 0o644)
-	m.Run("dpkg --force-unsafe-io --path-include '*' --install " + deb) // slim systems leave documents out
+	m := &machine{Machine: w.net.Boot(site, hardware), w: w}
+	fleet.InstallPackage(m.Shell)
 	return m
 }
 

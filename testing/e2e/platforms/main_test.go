@@ -12,10 +12,9 @@ import (
 	"testing"
 
 	"twok/testing/lab"
+	"twok/testing/lab/fleet"
 	"twok/testing/lab/network"
 )
-
-var dist = os.Getenv("TWOK_DIST")
 
 // aloneVariable is set in a process that runs a single test.
 const aloneVariable = "TWOK_PLATFORM_ALONE"
@@ -30,9 +29,7 @@ func TestMain(m *testing.M) {
 // with runs a test on the machines of a set-up. A process can have one network only, so each test
 // runs in a copy of this program, beside the others.
 func with(t *testing.T, s setup, test func(*world)) {
-	if dist == "" {
-		t.Skip("make test-platforms-full runs this")
-	}
+	fleet.Want(t, "test-platforms-full")
 	if os.Getenv(aloneVariable) != "" {
 		test(newWorld(t, s))
 		return

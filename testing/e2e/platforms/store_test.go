@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"twok/testing/lab"
+	"twok/testing/lab/fleet"
 )
 
 // storeAccess is what the agents are told of the store.
@@ -40,8 +41,8 @@ func (w *world) startStore() {
 
 func (w *world) installArbiter(host string) {
 	third := w.third
-	words := strings.Fields(third.Run("twok service install arbiter --host " + strings.Trim(host, "[]")))
-	w.access = storeAccess{url: "https://" + host + ":7379/my-pair", joinToken: words[len(words)-1]}
+	joinToken := fleet.InstallArbiter(third.Shell, strings.Trim(host, "[]"))
+	w.access = storeAccess{url: "https://" + host + ":7379/my-pair", joinToken: joinToken}
 	for _, m := range w.members() {
 		m.Put("/usr/local/bin/scp", []byte(scp), 0o755)
 		for _, name := range []string{"ca.pem", "token"} {

@@ -4,16 +4,14 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"twok/internal/release"
 	"twok/testing/lab"
+	"twok/testing/lab/fleet"
 	"twok/testing/lab/network"
 )
 
@@ -21,7 +19,7 @@ import (
 // at a third place, where the node c may join.
 type cluster struct {
 	testing.TB
-	net        *network.Network
+	net        *fleet.Fleet
 	v6         bool
 	zoned      bool   // the Nodes have their zones as labels
 	apiByZone  bool   // pods use the apiserver of their zone
@@ -72,25 +70,20 @@ func newPair(t testing.TB, version string, v6, zoned bool) *cluster {
 
 // newMachines has a and b before kubeadm, and the third place.
 func newMachines(t testing.TB, version string, v6, zoned bool) *cluster {
-	if dist == "" {
-		t.Skip("make test-kubeadm runs this")
-	}
+	fleet.Want(t, "test-kubeadm")
 	c := &cluster{TB: t, v6: v6, zoned: zoned, volume: t.TempDir(), began: time.Now()}
 	cities, err := network.ProfileNamed("cities")
 	c.must(err)
-	c.net, err = network.New(t.Context(), network.Config{V6: v6, Sites: []string{"a", "b", "w", "c", "third"},
+	c.net = fleet.New(t, network.Config{V6: v6, Sites: []string{"a", "b", "w", "c", "third"},
 		Links: func(from, to string) network.Link {
 			if zones[from] == zones[to] {
 				return network.Link{}
 			}
 			return cities(zones[from], zones[to])
 		}})
-	c.must(err)
-	t.Cleanup(func() { c.must(c.net.Close()) })
 	shared, err := sharedDir()
 	c.must(err)
-	c.third = lab.Hardware{Shared: shared, Volume: c.volume}.StartMachine(t, c.net.Place(), "third")
-	c.putPackage(c.third)
+	c.third = c.net.Boot("third", lab.Hardware{Shared: shared, Volume: c.volume})
 	c.a = c.boot("a", version)
 	c.b = c.boot("b", version)
 	t.Cleanup(c.afterFailure)
@@ -284,10 +277,9 @@ ip link set overlay up
 func (c *cluster) boot(site, version string) *lab.Machine {
 	shared, err := sharedDir()
 	c.must(err)
-	m := lab.Hardware{Disk: c.TempDir(), Shared: shared, Volume: c.volume, Containers: true}.
-		StartMachine(c.TB, c.net.Place(), site)
+	m := c.net.Boot(site,
+		lab.Hardware{Disk: c.TempDir(), Shared: shared, Volume: c.volume, Containers: true})
 	m.Timeout = 10 * time.Minute
-	c.putPackage(m)
 	m.Put("/etc/overlay.sh", []byte(c.overlayScript(site)), 0o644)
 	m.Run(fmt.Sprintf("echo %s api.example >>/etc/hosts; set -- %s %s %s %s\n%s", c.net.Host("a"), version,
 		c.net.Host(site), c.podNetwork(site), c.either("0.0.0.0/0", "::/0"), nodeScript))
@@ -306,14 +298,6 @@ func (c *cluster) getImages(m *lab.Machine, version string) {
 		images = "{pause,probe,kube-proxy,coredns}"
 	}
 	m.Run(fmt.Sprintf("for image in /run/shared/%s/images/%s.tar; do ctr -n k8s.io images import $image; done", version, images))
-}
-
-func (c *cluster) putPackage(m *lab.Machine) {
-	deb := fmt.Sprintf("twok_%s_%s.deb", release.Version, runtime.GOARCH)
-	data, err := os.ReadFile(filepath.Join(dist, deb))
-	c.must(err)
-	m.Put("/root/"+deb, data, 0o644)
-	m.Run("echo " + c.net.Host("third") + " arbiter.example >>/etc/hosts")
 }
 
 // join uses the command that kubeadm prints.

@@ -16,10 +16,9 @@ import (
 
 	"twok/build/image"
 	"twok/testing/lab"
+	"twok/testing/lab/fleet"
 	"twok/testing/lab/network"
 )
-
-var dist = os.Getenv("TWOK_DIST")
 
 // The releases, as directories of the shared one. Each has bin and images.
 const (
@@ -27,7 +26,7 @@ const (
 	currentRelease = "current"
 )
 
-func TestMain(m *testing.M) { os.Exit(network.RunTests(m, dist != "", buildShared)) }
+func TestMain(m *testing.M) { os.Exit(network.RunTests(m, fleet.Enabled(), buildShared)) }
 
 // sharedDir is what each node has as /run/shared.
 func sharedDir() (string, error) { return lab.CacheDir("kubeadm") }
