@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
@@ -32,13 +31,14 @@ type Hardware struct {
 	Shared string
 	// Volume is one that it has as /run/volume, and may write.
 	Volume string
-	// Containers gives it the controllers of cgroup v1, which a kubelet needs.
+	// Containers gives it the real system's cgroup controllers, of either version, and whatever else
+	// a kubelet or Docker needs.
 	Containers bool
 }
 
 // machineScript takes the machine's name, the checkout, the disk, the shared directory, the names
-// of the hierarchies of cgroup v1, and the volume. It ends at the first mount that fails, so nothing is
-// written to the real system.
+// of the hierarchies of cgroup v1, the volume, and a word if it runs containers. It ends at the
+// first mount that fails, so nothing is written to the real system.
 const machineScript = `mount --make-rprivate /
 cd /
 umount -R /sys/fs/cgroup
@@ -64,7 +64,7 @@ for dir in etc usr var; do
 done
 mkdir /run/kept
 (cd /usr/lib/systemd/system && cp dbus.service dbus.socket systemd-journald.socket /run/kept)
-data="${3:+/var/lib/etcd} ${5:+/var/lib/containerd /var/lib/docker /var/lib/kubelet}"
+data="${3:+/var/lib/etcd} ${7:+/var/lib/containerd /var/lib/docker /var/lib/kubelet}"
 for dir in $data; do mkdir -p $dir; done
 for dir in "$2" /root /home /srv /var/log /var/lib/apt/lists /etc/systemd /usr/lib/systemd/system \
 	/usr/lib/systemd/system-generators $data; do
@@ -76,7 +76,7 @@ done
 chmod 700 /root
 mount -t tmpfs tmpfs /tmp
 mount -t tmpfs tmpfs /var/tmp
-if [ -n "$5" ]; then # a kubelet sets these for the whole system, and here it sets copies
+if [ -n "$7" ]; then # a kubelet sets these for the whole system, and here it sets copies
 	for name in vm/overcommit_memory vm/panic_on_oom kernel/panic kernel/panic_on_oops \
 		kernel/keys/root_maxkeys kernel/keys/root_maxbytes; do
 		cat /proc/sys/$name >/run/kept.${name##*/}
@@ -100,7 +100,9 @@ printf '[Unit]\nDefaultDependencies=no\n' >shutdown.target
 printf '[Unit]\nDefaultDependencies=no\n[Service]\nExecStart=/usr/lib/systemd/systemd-journald\nSockets=systemd-journald.socket\nStandardOutput=null\nType=notify\n' >systemd-journald.service
 printf '[Unit]\nRequires=basic.target\nAfter=basic.target\nWants=systemd-journald.socket systemd-journald.service dbus.socket dbus.service\n' >multi-user.target
 cd /
-exec env -i container=lab SYSTEMD_UNIT_PATH=/etc/systemd/system:/run/systemd/system:/usr/lib/systemd/system \
+units=/run/systemd/transient # the scopes and slices of containers have to outlast a daemon-reload
+units=$units:/etc/systemd/system:/run/systemd/system:/usr/lib/systemd/system
+exec env -i container=lab SYSTEMD_UNIT_PATH=$units \
 	"$0" --system --unit=multi-user.target --log-target=console --show-status=0`
 
 // StartMachine boots a machine in the network of a site. It ends with the test.
@@ -137,20 +139,19 @@ func (m *Machine) PowerOn() {
 		m.Fatal(err)
 	}
 	var hierarchies, names []string
+	containers := ""
 	if m.hardware.Containers {
-		tasks, _ := filepath.Glob("/sys/fs/cgroup/*/tasks") // the pattern is valid
-		for _, file := range tasks {
-			if info, err := os.Lstat(filepath.Dir(file)); err == nil && info.IsDir() {
-				hierarchies = append(hierarchies, filepath.Dir(file))
-				names = append(names, info.Name())
-			}
+		containers = "containers"
+		if err := OfferControllers(); err != nil {
+			m.Fatal(err)
 		}
-		if len(names) == 0 {
-			Missing(m.TB, "boot with cgroup v1: systemd.unified_cgroup_hierarchy=0")
+		hierarchies = hierarchiesV1()
+		for _, dir := range hierarchies {
+			names = append(names, filepath.Base(dir))
 		}
 	}
-	m.start(m.place, m.Name, hierarchies, machineScript,
-		m.Name, root, m.hardware.Disk, m.hardware.Shared, strings.Join(names, " "), m.hardware.Volume)
+	m.start(m.place, m.Name, hierarchies, machineScript, m.Name, root, m.hardware.Disk,
+		m.hardware.Shared, strings.Join(names, " "), m.hardware.Volume, containers)
 	if got := m.Run("stat -f -c %T /etc /usr /var"); got != strings.Repeat("overlayfs\n", 3) {
 		m.Fatalf("the system of %s is not its own: %s", m.Name, got)
 	}

@@ -7,9 +7,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 )
 
@@ -48,8 +48,11 @@ func (s *Systemd) end() {
 	}
 }
 
-// joinControllers puts the shell into a new group of each hierarchy of cgroup v1 that it is given.
-const joinControllers = `while [ "$1" != -- ]; do
+// joinGroups puts the shell into a group of cgroup v2, and into a new group of each hierarchy of v1
+// that it is given. Its parent stays outside, because systemd could not move that process, and a
+// group of v2 that has a process passes no controller on.
+const joinGroups = `echo $$ >"$0/cgroup.procs"
+while [ "$1" != -- ]; do
 	mkdir "$1"
 	for file in cpuset.cpus cpuset.mems; do # a new group may use none
 		if [ -e "$1/$file" ]; then cat "$1/../$file" >"$1/$file"; fi
@@ -79,20 +82,15 @@ func (s *Systemd) start(place *Place, site string, hierarchies []string, script 
 		t.Fatal(err)
 	}
 	log := out.Name()
-	dir, err := os.Open(group)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command("sh", "-ec", joinControllers, "sh")
 	groups := []string{group}
 	for _, h := range hierarchies {
 		groups = append(groups, filepath.Join(h, filepath.Base(group)))
 	}
-	cmd.Args = append(append(cmd.Args, groups[1:]...), "--", "unshare", "--pid", "--fork", "--kill-child", "--mount", "--mount-proc", "--cgroup", "--uts", "--ipc",
-		"sh", "-ec", script, program)
-	cmd.Args = append(cmd.Args, args...)
+	cmd := exec.Command("unshare", slices.Concat(
+		[]string{"--pid", "--fork", "--kill-child", "--mount", "--mount-proc", "--uts", "--ipc"},
+		[]string{"sh", "-ec", joinGroups}, groups,
+		[]string{"--", "unshare", "--cgroup", "sh", "-ec", script, program}, args)...)
 	cmd.Stdout, cmd.Stderr = out, out
-	cmd.SysProcAttr = &syscall.SysProcAttr{UseCgroupFD: true, CgroupFD: int(dir.Fd())}
 	if err := place.in(site, cmd.Start); err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +103,6 @@ func (s *Systemd) start(place *Place, site string, hierarchies []string, script 
 			t.Error("systemd ended by itself")
 		}
 		out.Close()
-		dir.Close()
 		for _, group := range groups {
 			Until(t, "the control groups of systemd are removed", func() bool { return removeGroups(group) })
 		}
@@ -121,7 +118,9 @@ func (s *Systemd) start(place *Place, site string, hierarchies []string, script 
 		if err == nil {
 			s.pid, _ = strconv.Atoi(strings.TrimSpace(string(b)))
 		}
-		return s.pid != 0 && s.hasBooted()
+		// Until the script has mounted its own /run, systemctl would reach the real system's systemd.
+		name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", s.pid))
+		return err == nil && string(name) == "systemd\n" && s.hasBooted()
 	})
 }
 

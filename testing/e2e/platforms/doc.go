@@ -8,6 +8,5 @@
 // Each site is a machine with systemd and the .deb. Each set-up lives one life by the commands of
 // the manual: life_test.go. matrix_test.go generates set-ups from the choices that the manual
 // supports, and platforms_test.go has those of named projects. These are written after each
-// project's sources; of those projects only Docker runs. The tests need root, and Docker's need
-// cgroup v1.
+// project's sources; of those projects only Docker runs. The tests need root.
 package platforms

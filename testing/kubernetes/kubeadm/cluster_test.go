@@ -151,9 +151,7 @@ networking: {serviceSubnet: %q}
 ---
 apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
-# Where cpu and cpuacct are two hierarchies, each daemon-reload takes the slices of the driver
-# systemd out of the first, and the kubelet then restarts their pods.
-cgroupDriver: cgroupfs
+cgroupDriver: %s
 failCgroupV1: false
 failSwapOn: false
 resolvConf: /etc/pods-resolv.conf
@@ -166,7 +164,17 @@ kind: KubeProxyConfiguration
 mode: nftables
 nftables: {masqueradeAll: true}
 conntrack: {maxPerCore: 0}
-`, c.net.Host("a"), c.version(version), c.either("10.96.0.0/16", "fd96::/112"))
+`, c.net.Host("a"), c.version(version), c.either("10.96.0.0/16", "fd96::/112"), cgroupDriver())
+}
+
+// cgroupDriver is kubeadm's default on cgroup v2. On v1, cpu and cpuacct may be two hierarchies.
+// Each daemon-reload then takes the slices of the driver systemd out of the first, and the kubelet
+// restarts their pods.
+func cgroupDriver() string {
+	if lab.HasCgroupV2() {
+		return "systemd"
+	}
+	return "cgroupfs"
 }
 
 func (c *cluster) version(version string) string {
@@ -174,7 +182,7 @@ func (c *cluster) version(version string) string {
 }
 
 // nodeScript installs what Kubernetes' own packages would. It takes the release, the node's address,
-// the pods' network and their default route.
+// the pods' network, their default route, and whether systemd makes their control groups.
 const nodeScript = `cp -a /run/shared/runtime/usr/. /usr
 mkdir -p /etc/containerd /etc/cni/net.d /etc/default /usr/lib/systemd/system/kubelet.service.d
 cat >/etc/containerd/config.toml <<END
@@ -187,6 +195,7 @@ version = 2
     bin_dir = "/usr/lib/cni"
   [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
     runtime_type = "io.containerd.runc.v2"
+    options = {SystemdCgroup = $5}
 END
 cat >/etc/cni/net.d/pods.conflist <<END
 {"cniVersion": "0.4.0", "name": "pods", "plugins": [{"type": "ptp", "mtu": 1400,
@@ -281,8 +290,9 @@ func (c *cluster) boot(site, version string) *lab.Machine {
 		lab.Hardware{Disk: c.TempDir(), Shared: shared, Volume: c.volume, Containers: true})
 	m.Timeout = 10 * time.Minute
 	m.Put("/etc/overlay.sh", []byte(c.overlayScript(site)), 0o644)
-	m.Run(fmt.Sprintf("echo %s api.example >>/etc/hosts; set -- %s %s %s %s\n%s", c.net.Host("a"), version,
-		c.net.Host(site), c.podNetwork(site), c.either("0.0.0.0/0", "::/0"), nodeScript))
+	m.Run(fmt.Sprintf("echo %s api.example >>/etc/hosts; set -- %s %s %s %s %t\n%s",
+		c.net.Host("a"), version, c.net.Host(site), c.podNetwork(site), c.either("0.0.0.0/0", "::/0"),
+		cgroupDriver() == "systemd", nodeScript))
 	c.getPrograms(m, version)
 	c.getImages(m, version)
 	return m

@@ -5,5 +5,5 @@
 //	make test-kubeadm   # as root
 //
 // With TWOK_KUBERNETES_HOLD=FILE, a test that fails keeps its cluster for as long as that file
-// exists. It needs cgroup v1 and overlayfs.
+// exists. It needs overlayfs. The cgroup driver is systemd on cgroup v2, and cgroupfs on v1.
 package kubeadm

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"twok/testing/lab"
 )
 
 // quietFault takes the applications of b away, and no probe of a sees that node fall silent.
@@ -14,10 +16,17 @@ type quietFault struct {
 }
 
 // The freezer stops processes as a disk does that hangs: their ports still take connections.
-const (
-	freeze = "echo FROZEN >/sys/fs/cgroup/freezer/kubepods/freezer.state; kill -STOP $(pidof containerd)"
-	thaw   = "echo THAWED >/sys/fs/cgroup/freezer/kubepods/freezer.state; kill -CONT $(pidof containerd)"
-)
+var freeze, thaw = freezerCommands()
+
+func freezerCommands() (freeze, thaw string) {
+	const stop, resume = "; kill -STOP $(pidof containerd)", "; kill -CONT $(pidof containerd)"
+	if lab.HasCgroupV2() {
+		const file = lab.CgroupRoot + "/kubepods.slice/cgroup.freeze"
+		return "echo 1 >" + file + stop, "echo 0 >" + file + resume
+	}
+	const file = lab.CgroupRoot + "/freezer/kubepods/freezer.state"
+	return "echo FROZEN >" + file + stop, "echo THAWED >" + file + resume
+}
 
 var quietFaults = []quietFault{
 	{name: "b stalls", says: "stalled, although their ports respond: b",

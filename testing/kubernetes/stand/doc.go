@@ -6,5 +6,6 @@
 // end with it, however it ended. What stays after a kill are a directory in the cache of tools and
 // cgroups, both of a fixed name: the next New removes them, as Close does.
 //
-// It needs root, cgroup v1 and overlayfs. New says what is missing.
+// It needs root and overlayfs. New says what is missing. The nodes have no systemd, so the cgroup
+// driver is cgroupfs, on the cgroup version that the machine has.
 package stand

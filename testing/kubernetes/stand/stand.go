@@ -46,8 +46,13 @@ const etcdctlLine = "3.7"
 //go:embed node
 var nodeFiles embed.FS
 
-// cgroups is what the cgroups of all nodes are in.
-const cgroups = "/sys/fs/cgroup/*/twok-stand"
+// cgroups is a pattern for what the cgroups of all nodes are in.
+func cgroups() string {
+	if lab.HasCgroupV2() {
+		return lab.CgroupRoot + "/twok-stand"
+	}
+	return lab.CgroupRoot + "/*/twok-stand"
+}
 
 // New starts the cluster. Its nodes have the images localhost/twok:dev, as `make image` writes it,
 // and localhost/etcd with the pinned release of the line [Etcd]. The program must be inside
@@ -125,9 +130,8 @@ func (s *Stand) Close() error {
 
 // prepareDirs creates a directory and cgroups that nothing else uses.
 func (s *Stand) prepareDirs(ctx context.Context, log io.Writer) error {
-	if _, err := os.Stat("/sys/fs/cgroup/cpu"); err != nil {
-		return fmt.Errorf("it needs cgroup v1, which systemd.unified_cgroup_hierarchy=0 on the kernel's"+
-			" command line brings: %w", err)
+	if err := lab.OfferControllers(); err != nil {
+		return err
 	}
 	var err error
 	if s.Dir, err = lab.CacheDir("stand"); err != nil {
@@ -148,7 +152,7 @@ func (s *Stand) prepareDirs(ctx context.Context, log io.Writer) error {
 
 // clean removes directory and cgroups. No process is in them, but the kernel may notice that late.
 func (s *Stand) clean() error {
-	groups, err := filepath.Glob(cgroups)
+	groups, err := filepath.Glob(cgroups())
 	if err != nil {
 		return err
 	}

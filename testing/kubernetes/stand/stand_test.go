@@ -673,7 +673,7 @@ var scenarios = []struct {
 func TestKubernetesStand(t *testing.T) {
 	lab.WantKubernetes(t)
 	// As after a run that was killed.
-	if err := os.MkdirAll(strings.Replace(cgroups, "*", "cpu", 1)+"/a/kubepods", 0o755); err != nil {
+	if err := os.MkdirAll(strings.Replace(cgroups(), "*", "cpu", 1)+"/a/kubepods", 0o755); err != nil {
 		t.Fatal(err)
 	}
 	s, err := New(t.Context(), os.Stderr)
@@ -684,7 +684,7 @@ func TestKubernetesStand(t *testing.T) {
 		if err := s.Close(); err != nil {
 			t.Error(err)
 		}
-		left, err := filepath.Glob(cgroups)
+		left, err := filepath.Glob(cgroups())
 		if _, serr := os.Stat(s.Dir); err != nil || len(left) > 0 || !errors.Is(serr, fs.ErrNotExist) {
 			t.Errorf("the cluster left the cgroups %q, and %s: %v, %v", left, s.Dir, err, serr)
 		}

@@ -23,17 +23,23 @@ done
 mount -t tmpfs tmpfs /run
 mkdir -p network # containerd reads this directory again at every change of a file
 cp pods.conflist network
-for hierarchy in /sys/fs/cgroup/*; do
-  mkdir -p "$hierarchy/twok-stand"
-  for group in twok-stand twok-stand/NODE; do
-    mkdir -p "$hierarchy/$group"
-    for file in cpuset.cpus cpuset.mems; do # a new group may use none
-      if [ -e "$hierarchy/$file" ]; then
-        cat "$hierarchy/$file" >"$hierarchy/$group/$file"
-      fi
+if [ -e /sys/fs/cgroup/cgroup.controllers ]; then # cgroup v2
+  top=/sys/fs/cgroup/twok-stand
+  mkdir -p $top/NODE
+  sed -E 's/[^ ]+/+&/g' $top/cgroup.controllers >$top/cgroup.subtree_control
+else
+  for hierarchy in /sys/fs/cgroup/*; do
+    mkdir -p "$hierarchy/twok-stand"
+    for group in twok-stand twok-stand/NODE; do
+      mkdir -p "$hierarchy/$group"
+      for file in cpuset.cpus cpuset.mems; do # a new group may use none
+        if [ -e "$hierarchy/$file" ]; then
+          cat "$hierarchy/$file" >"$hierarchy/$group/$file"
+        fi
+      done
     done
   done
-done
+fi
 
 containerd -c containerd.toml >>containerd.log 2>&1 &
 ctr="ctr -a $PWD/containerd.sock -n k8s.io"
