@@ -30,8 +30,10 @@ func checkEtcdAnswers(f *Facts) check.Result {
 		return refuse(failover.EtcdAlarm.Remedy(), "etcd-alarm: %s", strings.Join(e.Errors, "; "))
 	case e.Alarm:
 		return refuse(failover.EtcdAlarm.Remedy(), "etcd-alarm: NOSPACE")
-	case e.Token != nil:
+	case etcdapi.Denied(e.Token):
 		return refuse(failover.EtcdAuth.Remedy(), "the key of the pair token: %v", e.Token)
+	case e.Token != nil:
+		return refuse("", "the key of the pair token: %v", e.Token)
 	}
 	return ok("member %s of cluster %s, leader %s",
 		arbiter.FormatID(e.Member), arbiter.FormatID(e.Cluster), arbiter.FormatID(e.Leader))

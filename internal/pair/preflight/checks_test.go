@@ -2,6 +2,7 @@ package preflight
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -14,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"twok/internal/daemon/check"
 	etcdprocess "twok/internal/etcd/process"
@@ -225,7 +228,10 @@ var wrong = []struct {
 	{"no leader", func(f *Facts) { f.Etcd.Leader = 0 }, "etcd-answers", check.Refused, "no-leader", "", ""},
 	{"peer port silent", func(f *Facts) { f.Etcd.Peer = errBoom }, "etcd-answers", check.Refused, "boom", "--peer-url", ""},
 	{"alarm", func(f *Facts) { f.Etcd.Alarm = true }, "etcd-answers", check.Refused, "NOSPACE", "disarm", ""},
-	{"no right to the token", func(f *Facts) { f.Etcd.Token = errBoom }, "etcd-answers", check.Refused, "boom", "root role", ""},
+	{"no right to the token", func(f *Facts) { f.Etcd.Token = rpctypes.ErrPermissionDenied },
+		"etcd-answers", check.Refused, "permission denied", "root role", ""},
+	{"the read of the token is late", func(f *Facts) { f.Etcd.Token = context.DeadlineExceeded },
+		"etcd-answers", check.Refused, "deadline", "etcd's log", ""},
 	{"no list", func(f *Facts) { f.Etcd = Etcd{Err: errBoom} }, "voters", check.NotChecked, "not checked", "etcd responds", "etcd-answers stored-members addresses takeover"},
 	{"three voters", func(f *Facts) { f.Etcd.Voters = []string{"a", "b", "c"} }, "voters", check.Refused, "third-voter: a, b, c", "two voters", ""},
 	{"one voter", func(f *Facts) { f.Etcd.Voters = []string{"a"} }, "voters", check.Refused, "only a", "two voters", ""},
