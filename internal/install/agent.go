@@ -151,12 +151,7 @@ func (in *installation) adaptTo(etcd etcdprocess.Local) {
 // its own unit.
 func planAgentRemoval(ctx context.Context, o RemoveOptions,
 	settings *systemd.Settings, r *systemd.Removal) error {
-	r.DropIns = dropIns()
-	for _, path := range staticPodDropInPaths() {
-		if _, err := os.Stat(path); err == nil {
-			r.DropIns = append(r.DropIns, path)
-		}
-	}
+	r.DropIns = append(dropIns(), shutdownDropIns()...)
 	// An agent that does not answer holds nothing back.
 	st, _, err := AgentHealth(ctx, Agent().value(settings, "health-listen"))
 	idle := st.Phase().InPair() || st.Phase() == failover.Starting

@@ -40,17 +40,19 @@ func planSignal(ctx context.Context, in *installation) (string, error) {
 	in.setDefault("data-dir", etcd.DataDir)
 	in.adaptTo(etcd)
 	if etcd.Pod {
-		if err := in.adaptToKubelet(ctx, etcd.DataDir); err != nil {
+		if err := in.adaptToKubelet(ctx, etcd); err != nil {
 			return "", err
 		}
 	}
 	if etcd.Container != "" {
 		in.User = systemd.Root // only root reaches the engine's volumes and its socket
-		if err := in.handOverAtShutdown(); err != nil {
+	}
+	if etcd.Container != "" && etcd.Unit == "" {
+		if err := in.handOverAtShutdown(etcd); err != nil {
 			return "", err
 		}
 	}
-	return etcd.DataDir, in.addDropIn(ctx, etcd.Unit, etcd.DataDir)
+	return etcd.DataDir, in.addDropIn(ctx, etcd.Unit, etcd.DataDir, etcd.Container != "")
 }
 
 func accountOf(etcd etcdprocess.Local) systemd.Account {
@@ -104,7 +106,12 @@ func planWithoutEtcd(ctx context.Context, in *installation) (dataDir string, err
 	if err := errors.Join(err, in.keepRoot()); err != nil {
 		return "", err
 	}
-	return dataDir, in.addDropIn(ctx, unit, dataDir)
+	installed, err := installedUnit(filepath.Join(unit+".d", etcdDropIn))
+	if err != nil {
+		return "", err
+	}
+	// Without a process, only the installed drop-in shows that the unit runs a container.
+	return dataDir, in.addDropIn(ctx, unit, dataDir, installed != nil && installed.Resets("ExecStop"))
 }
 
 // keepRoot makes --run-as root last, because the agent needed it to read etcd's files.
@@ -137,7 +144,8 @@ func dropIns() []string {
 }
 
 // addDropIn gives etcd's unit its hooks. An etcd without a unit, such as one in a pod, has none.
-func (in *installation) addDropIn(ctx context.Context, etcdUnit, dataDir string) error {
+func (in *installation) addDropIn(ctx context.Context, etcdUnit, dataDir string,
+	runsContainer bool) error {
 	if etcdUnit == "" {
 		in.Unit.Set("Environment")
 		return nil
@@ -148,6 +156,10 @@ func (in *installation) addDropIn(ctx context.Context, etcdUnit, dataDir string)
 	}
 	if in.get("on-stop") == "stop" {
 		text.Set("ExecStop")
+	} else if runsContainer {
+		if err := handOverFirst(ctx, etcdUnit, text); err != nil {
+			return err
+		}
 	}
 	// Without Type=notify the start of the unit promises nothing, and must not wait.
 	if s, err := systemd.Show(ctx, etcdUnit); err != nil || !s.Notifies {
@@ -155,6 +167,17 @@ func (in *installation) addDropIn(ctx context.Context, etcdUnit, dataDir string)
 	}
 	in.Unit.Rename("etcd.service", etcdUnit)
 	in.putDropIn(etcdUnit, text)
+	return nil
+}
+
+// handOverFirst puts the drop-in's ExecStop before the unit's own, which end etcd's container.
+// systemd can only append to that list or empty it, so the drop-in repeats the unit's commands.
+func handOverFirst(ctx context.Context, etcdUnit string, dropIn *systemd.Unit) error {
+	own, err := systemd.ListBefore(ctx, etcdUnit, etcdDropIn, "ExecStop")
+	if err != nil {
+		return err
+	}
+	dropIn.Set("ExecStop", append([]string{"", dropIn.Get("ExecStop")}, own...)...)
 	return nil
 }
 

@@ -15,7 +15,47 @@ import (
 
 // containerGroup is the control group of a container of Docker or Podman, with either driver.
 var containerGroup = regexp.MustCompile(
-	`(?:^|/)(docker|libpod)[-/]([0-9a-f]{64})(\.scope)?(/container)?$`)
+	`(?:^|/)(docker|libpod)(?:-payload)?[-/]([0-9a-f]{64})(\.scope)?(/container)?$`)
+
+// containerAt returns the container of a control group, if any. A container whose group is directly
+// below that of a service is run by that service, as a Quadlet's is.
+func containerAt(group string) Manager {
+	found := containerGroup.FindStringSubmatch(group)
+	if found == nil {
+		return Manager{}
+	}
+	by := Manager{Engine: strings.Replace(found[1], "libpod", "podman", 1), Container: found[2]}
+	upToID, _, _ := strings.Cut(group, by.Container)
+	if above := path.Dir(upToID); strings.HasSuffix(above, ".service") {
+		by.Unit = path.Base(above)
+	}
+	return by
+}
+
+// containerScope is the scope that a runtime with the systemd driver makes for a container.
+var containerScope = regexp.MustCompile(`/([a-z][a-z-]*-)[0-9a-f]{64}\.scope\b`)
+
+// scopePrefix takes Local.ScopePrefix from /proc/PID/cgroup.
+func scopePrefix(cgroup string) string {
+	found := containerScope.FindAllStringSubmatch(cgroup, -1)
+	if found == nil {
+		return ""
+	}
+	return found[len(found)-1][1] // the machine itself may be a container
+}
+
+// outsideContainer returns the first of a process and its ancestors that is not in a container.
+func outsideContainer(pid int, container string) int {
+	for {
+		var ancestor Local
+		by, err := ManagerOf(pid)
+		if err != nil || by.Container != container ||
+			ancestor.readStatus(fmt.Sprintf("/proc/%d/status", pid)) != nil {
+			return pid // after an error, it is the last one that is known
+		}
+		pid = ancestor.Parent
+	}
+}
 
 // engineSockets are where the engines serve Docker's API.
 var engineSockets = map[string]string{

@@ -25,11 +25,14 @@ var (
 // exited by the time that the caller would read /proc.
 type Local struct {
 	PID      int    // zero: it does not run, and this is the command that will start it
-	Parent   int    // its parent's PID
+	Parent   int    // its parent's PID; with a Container, that of the nearest ancestor outside
 	started  uint64 // as StartID.Ticks
 	UID, GID int    // the effective ones of the process
 	Groups   []int  // its supplementary ones
 	Manager         // its systemd unit, or that it is in a pod
+	// ScopePrefix is the name of its container's systemd scope up to the container's ID, such as
+	// "docker-". It is empty if there is no such scope.
+	ScopePrefix string
 	// DataDir is absolute, and a path of this process. It is empty if only a wrapper knows it.
 	DataDir string
 	WorkDir string // where the relative paths in Flags begin
@@ -157,11 +160,14 @@ func (t *tracker) readLocal(ctx context.Context, id StartID) (Local, error) {
 	}
 	proc := fmt.Sprintf("/proc/%d", id.PID)
 	l := Local{PID: id.PID, started: id.Ticks, Flags: flags}
-	var errs [4]error
+	var errs [5]error
 	l.DataDir, errs[0] = filepath.Abs(t.cfg.DataDir)
 	l.WorkDir, errs[1] = os.Readlink(proc + "/cwd")
 	l.Manager, errs[2] = ManagerOf(id.PID)
 	errs[3] = l.readStatus(proc + "/status")
+	var cgroup []byte
+	cgroup, errs[4] = os.ReadFile(proc + "/cgroup")
+	l.ScopePrefix = scopePrefix(string(cgroup))
 	if err := errors.Join(errs[:]...); err != nil {
 		return Local{}, fmt.Errorf("etcd, process %d: %w", id.PID, noAccess(err))
 	}
@@ -170,6 +176,7 @@ func (t *tracker) readLocal(ctx context.Context, id StartID) (Local, error) {
 	l.OtherNetwork = err == nil && theirs != ours
 	if l.Container != "" {
 		l.locateCertificates()
+		l.Parent = outsideContainer(l.Parent, l.Container)
 	}
 	return l, nil
 }

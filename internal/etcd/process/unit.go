@@ -21,7 +21,8 @@ import (
 type Manager struct {
 	Pod  bool   `json:"pod,omitempty"`  // a kubelet
 	Unit string `json:"unit,omitempty"` // a unit of the system's systemd
-	// Engine is docker or podman, and Container the ID that it has given.
+	// Engine is docker or podman, and Container the ID that it has given. With a Unit, it is that
+	// unit which starts the container again, and not the engine.
 	Engine    string `json:"engine,omitempty"`
 	Container string `json:"container,omitempty"`
 }
@@ -62,15 +63,14 @@ func isContainerOfPod(cgroup, status, mountinfo string) bool {
 func managerOf(cgroup string) (by Manager) {
 	for line := range strings.Lines(cgroup) {
 		_, place, _ := strings.Cut(strings.TrimSpace(line), ":/")
-		switch container := containerGroup.FindStringSubmatch(place); {
+		switch container := containerAt(place); {
 		case podGroup.MatchString(place):
 			return Manager{Pod: true}
 		case strings.Contains(place, "user@"): // a unit of a user's own systemd
 		case strings.HasSuffix(place, ".service"):
 			by = cmp.Or(by, Manager{Unit: path.Base(place)})
-		case container != nil: // under cgroup v1 another line may have the unit of its runtime
-			engine := strings.Replace(container[1], "libpod", "podman", 1)
-			return Manager{Engine: engine, Container: container[2]}
+		case container != Manager{}: // under cgroup v1 another line may have the unit of its runtime
+			return container
 		}
 	}
 	return by

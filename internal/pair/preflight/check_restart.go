@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
+	"syscall"
 
 	"twok/internal/daemon/check"
 	etcdprocess "twok/internal/etcd/process"
@@ -40,6 +41,9 @@ func checkRestart(f *Facts) check.Result {
 		return checkContainerPolicy(r)
 	case errors.Is(r.Err, fs.ErrPermission) && r.Container != "":
 		return warn("install the agent with --run-as root", "not known: %v", r.Err)
+	case r.Container != "" &&
+		(errors.Is(r.Err, fs.ErrNotExist) || errors.Is(r.Err, syscall.ECONNREFUSED)):
+		return unchecked("run systemctl enable --now "+r.Engine+".socket", "not known: %v", r.Err)
 	case errors.Is(r.Err, context.DeadlineExceeded), r.Err != nil && r.Container != "":
 		return unchecked("", "not known: %v", r.Err) // what it said before still holds
 	case r.Err != nil:

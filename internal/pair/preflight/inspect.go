@@ -354,8 +354,7 @@ func inspectRestarter(ctx context.Context, pid int) Restarter {
 	r := Restarter{Manager: by, Err: err}
 	if r.Unit != "" {
 		r.Service, r.Err = etcdprocess.AskSystemd(ctx, r.Unit)
-	}
-	if r.Container != "" {
+	} else if r.Container != "" {
 		ctx, cancel := context.WithTimeout(ctx, healthTimeout) // the other facts need their time too
 		defer cancel()
 		r.Policy, r.Err = etcdprocess.AskEngine(ctx, by, pid)
