@@ -19,6 +19,7 @@
 //
 // [NewNode] is a member that the test starts and ends itself. [StartStore] is an arbiter store,
 // [StartKubernetes] an API server, [StartLighttpd] a web server. [Twok] is the program itself.
+// A [Machine] has a systemd of its own, and a [Guest] has a kernel of its own too.
 //
 // No result depends on timing: [WaitTimeout] only ends a test that hangs. A test that needs something
 // to have happened waits for it with [Until] or [Eventually], and never sleeps instead.
