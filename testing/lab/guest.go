@@ -20,8 +20,8 @@ import (
 // cgroup v2 on every host, and really boots and shuts down. It is many times slower, and its
 // clock falls behind.
 //
-// containerd, Docker and Podman are installed, but not enabled. The guest's only link is that of its
-// site, so its shell is reached only from the test's network.
+// containerd, Docker and Podman are installed, but not enabled. The guest's only link is that of
+// its site, so its shell is reached only from the test's network.
 type Guest struct {
 	*Shell
 	address string

@@ -2,7 +2,7 @@
 // runs in a container of an emulated Debian 13: in kubeadm's static pod, in Docker, in Podman, or
 // in a Quadlet. The other member and the arbiter are machines outside the guest.
 //
-//	TWOK_GUEST=1 TWOK_DIST=$PWD/bin/dist go test -timeout 90m ./testing/e2e/guest   # as root
+//	TWOK_GUEST=1 TWOK_DIST=$PWD/bin/dist go test -timeout 3h ./testing/e2e/guest   # as root
 //
 // Each test installs the agent, lets the guest take over in both ways, reboots the guest, and
 // removes the agent. Emulation is slow, and so are the timers of etcd and the agents.
