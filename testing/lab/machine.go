@@ -1,12 +1,9 @@
 package lab
 
 import (
-	"bytes"
-	"cmp"
-	"context"
 	"errors"
 	"fmt"
-	"os"
+	"io"
 	"os/exec"
 	"path/filepath"
 	"strconv"
@@ -20,9 +17,7 @@ import (
 // are empty. Of the system's units it has only the journal and D-Bus.
 type Machine struct {
 	*Systemd
-	Name string
-	// Timeout ends a command that hangs. Zero means WaitTimeout.
-	Timeout time.Duration
+	*Shell
 
 	place    *Place
 	hardware Hardware
@@ -36,13 +31,14 @@ type Hardware struct {
 	Shared string
 	// Volume is one that it has as /run/volume, and may write.
 	Volume string
-	// Containers gives it the controllers of cgroup v1, which a kubelet needs.
+	// Containers gives it the real system's cgroup controllers, of either version, and whatever else
+	// a kubelet or Docker needs.
 	Containers bool
 }
 
 // machineScript takes the machine's name, the checkout, the disk, the shared directory, the names
-// of the hierarchies of cgroup v1, and the volume. It ends at the first mount that fails, so nothing is
-// written to the real system.
+// of the hierarchies of cgroup v1, the volume, and a word if it runs containers. It ends at the
+// first mount that fails, so nothing is written to the real system.
 const machineScript = `mount --make-rprivate /
 cd /
 umount -R /sys/fs/cgroup
@@ -68,7 +64,7 @@ for dir in etc usr var; do
 done
 mkdir /run/kept
 (cd /usr/lib/systemd/system && cp dbus.service dbus.socket systemd-journald.socket /run/kept)
-data="${3:+/var/lib/etcd} ${5:+/var/lib/containerd /var/lib/docker /var/lib/kubelet}"
+data="${3:+/var/lib/etcd} ${7:+/var/lib/containerd /var/lib/docker /var/lib/kubelet}"
 for dir in $data; do mkdir -p $dir; done
 for dir in "$2" /root /home /srv /var/log /var/lib/apt/lists /etc/systemd /usr/lib/systemd/system \
 	/usr/lib/systemd/system-generators $data; do
@@ -80,7 +76,7 @@ done
 chmod 700 /root
 mount -t tmpfs tmpfs /tmp
 mount -t tmpfs tmpfs /var/tmp
-if [ -n "$5" ]; then # a kubelet sets these for the whole system, and here it sets copies
+if [ -n "$7" ]; then # a kubelet sets these for the whole system, and here it sets copies
 	for name in vm/overcommit_memory vm/panic_on_oom kernel/panic kernel/panic_on_oops \
 		kernel/keys/root_maxkeys kernel/keys/root_maxbytes; do
 		cat /proc/sys/$name >/run/kept.${name##*/}
@@ -104,7 +100,9 @@ printf '[Unit]\nDefaultDependencies=no\n' >shutdown.target
 printf '[Unit]\nDefaultDependencies=no\n[Service]\nExecStart=/usr/lib/systemd/systemd-journald\nSockets=systemd-journald.socket\nStandardOutput=null\nType=notify\n' >systemd-journald.service
 printf '[Unit]\nRequires=basic.target\nAfter=basic.target\nWants=systemd-journald.socket systemd-journald.service dbus.socket dbus.service\n' >multi-user.target
 cd /
-exec env -i container=lab SYSTEMD_UNIT_PATH=/etc/systemd/system:/run/systemd/system:/usr/lib/systemd/system \
+units=/run/systemd/transient # the scopes and slices of containers have to outlast a daemon-reload
+units=$units:/etc/systemd/system:/run/systemd/system:/usr/lib/systemd/system
+exec env -i container=lab SYSTEMD_UNIT_PATH=$units \
 	"$0" --system --unit=multi-user.target --log-target=console --show-status=0`
 
 // StartMachine boots a machine in the network of a site. It ends with the test.
@@ -119,7 +117,8 @@ func (h Hardware) StartMachine(t testing.TB, place *Place, site string) *Machine
 	if _, err := exec.LookPath("dbus-daemon"); err != nil {
 		Missing(t, "install dbus")
 	}
-	m := &Machine{Systemd: &Systemd{TB: t}, Name: site, place: place, hardware: h}
+	m := &Machine{Systemd: &Systemd{TB: t}, place: place, hardware: h}
+	m.Shell = &Shell{Name: site, t: t, execute: m.execute}
 	t.Cleanup(m.end)
 	m.PowerOn()
 	t.Cleanup(func() {
@@ -140,20 +139,19 @@ func (m *Machine) PowerOn() {
 		m.Fatal(err)
 	}
 	var hierarchies, names []string
+	containers := ""
 	if m.hardware.Containers {
-		tasks, _ := filepath.Glob("/sys/fs/cgroup/*/tasks") // the pattern is valid
-		for _, file := range tasks {
-			if info, err := os.Lstat(filepath.Dir(file)); err == nil && info.IsDir() {
-				hierarchies = append(hierarchies, filepath.Dir(file))
-				names = append(names, info.Name())
-			}
+		containers = "containers"
+		if err := OfferControllers(); err != nil {
+			m.Fatal(err)
 		}
-		if len(names) == 0 {
-			Missing(m.TB, "boot with cgroup v1: systemd.unified_cgroup_hierarchy=0")
+		hierarchies = hierarchiesV1()
+		for _, dir := range hierarchies {
+			names = append(names, filepath.Base(dir))
 		}
 	}
-	m.start(m.place, m.Name, hierarchies, machineScript,
-		m.Name, root, m.hardware.Disk, m.hardware.Shared, strings.Join(names, " "), m.hardware.Volume)
+	m.start(m.place, m.Name, hierarchies, machineScript, m.Name, root, m.hardware.Disk,
+		m.hardware.Shared, strings.Join(names, " "), m.hardware.Volume, containers)
 	if got := m.Run("stat -f -c %T /etc /usr /var"); got != strings.Repeat("overlayfs\n", 3) {
 		m.Fatalf("the system of %s is not its own: %s", m.Name, got)
 	}
@@ -176,65 +174,17 @@ func (m *Machine) ShutDown() {
 const shutDown = "systemctl start --job-mode=replace-irreversibly shutdown.target\n" +
 	"while systemctl list-jobs --no-legend | grep -q .; do sleep 0.1; done\n"
 
-func (m *Machine) shell(commands string) *exec.Cmd {
+func (m *Machine) execute(commands string, input io.Reader, limit time.Duration,
+) ([]byte, int, error) {
 	cmd := exec.Command("nsenter", "-t", strconv.Itoa(m.pid), "-p", "-m", "-C", "-n", "-u", "-i",
-		"timeout", fmt.Sprint(cmp.Or(m.Timeout, WaitTimeout).Seconds()), "bash", "-euc", "cd; "+commands)
+		"timeout", fmt.Sprint(limit.Seconds()), "bash", "-euc", "cd; "+commands)
 	cmd.Env = []string{"HOME=/root", "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin"}
-	return cmd
-}
-
-// Try runs commands in root's shell, and returns all that they print and their exit code.
-func (m *Machine) Try(commands string) (string, int) {
-	m.Helper()
-	cmd := m.shell(commands)
+	cmd.Stdin = input
 	out, err := cmd.CombinedOutput()
-	if err != nil && !errors.As(err, new(*exec.ExitError)) {
-		m.Fatalf("%s: %s: %v", m.Name, commands, err)
+	if errors.As(err, new(*exec.ExitError)) {
+		err = nil
 	}
-	return string(out), cmd.ProcessState.ExitCode()
-}
-
-// Run is Try for commands that must succeed.
-func (m *Machine) Run(commands string) string {
-	m.Helper()
-	out, code := m.Try(commands)
-	if code != 0 {
-		m.Fatalf("%s: %s: exit %d:\n%s", m.Name, commands, code, out)
-	}
-	return out
-}
-
-// Says runs commands, and expects an exit code and these texts in what they print.
-func (m *Machine) Says(commands string, code int, texts ...string) string {
-	m.Helper()
-	out, got := m.Try(commands)
-	m.Logf("%s# %s\n%s", m.Name, commands, out)
-	if got != code {
-		m.Fatalf("exit %d, want %d", got, code)
-	}
-	for _, text := range texts {
-		if !strings.Contains(out, text) {
-			m.Errorf("that lacks %q", text)
-		}
-	}
-	return out
-}
-
-// Eventually repeats commands until they succeed.
-func (m *Machine) Eventually(commands string) (out string) {
-	m.Helper()
-	err := Retry(Context(m.TB), m.Name+": "+commands, func(context.Context) error {
-		var code int
-		if out, code = m.Try(commands); code != 0 {
-			time.Sleep(time.Second)
-			return fmt.Errorf("exit %d: %s", code, out)
-		}
-		return nil
-	})
-	if err != nil {
-		m.Fatal(err)
-	}
-	return out
+	return out, cmd.ProcessState.ExitCode(), err
 }
 
 // Reboot stops all services in the order of a shutdown, runs commands, and starts the enabled ones
@@ -242,14 +192,4 @@ func (m *Machine) Eventually(commands string) (out string) {
 func (m *Machine) Reboot(meanwhile string) {
 	m.Helper()
 	m.Run(shutDown + meanwhile + "\nsystemctl start multi-user.target")
-}
-
-// Put writes a file of the machine, and the directories above it.
-func (m *Machine) Put(path string, data []byte, mode os.FileMode) {
-	m.Helper()
-	cmd := m.shell(fmt.Sprintf("install -D -m %o /dev/stdin %q", mode, path))
-	cmd.Stdin = bytes.NewReader(data)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		m.Fatalf("%s: write %s: %v: %s", m.Name, path, err, out)
-	}
 }
