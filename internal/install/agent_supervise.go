@@ -145,6 +145,9 @@ func (in *installation) replaceUnit(ctx context.Context, running etcdprocess.Loc
 		err = ui.Hint(fmt.Errorf("etcd is process %d, which is not managed by a systemd unit",
 			running.PID),
 			"stop that etcd and whatever restarts it; or omit -- to run the agent alongside it")
+	case running.Container != "":
+		err = ui.Hint(fmt.Errorf("etcd is process %d, which %s runs in a container", running.PID, former),
+			"omit -- to run the agent alongside it")
 	}
 	in.Replaces = []string{agentUnit}
 	in.Unit.Set("EnvironmentFile", in.service.SettingsFile)

@@ -70,8 +70,12 @@ func (s *external) Next(ctx context.Context, unit Service) Next {
 		return Next{} // other checks report this
 	}
 	c := command{strings.TrimSuffix(program, " (deleted)"), argv[1:]}
-	if unit.Program == argv[0] {
-		c.program = unit.Program // it may be a symbolic link that names another release by now
+	if unit.Program == argv[0] && filepath.IsAbs(unit.Program) {
+		// It may be a symbolic link that names another release by now. The agent's sandbox can hide the
+		// link's target, and then only the running binary is known.
+		if _, err := os.Stat(fmt.Sprintf("/proc/%d/root%s", p.PID, unit.Program)); err == nil {
+			c.program = unit.Program
+		}
 	}
 	var changed []string
 	if unit.Reload {

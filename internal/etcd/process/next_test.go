@@ -1,7 +1,6 @@
 package process
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -169,7 +168,13 @@ func TestNextStartFollowsTheUnitsLink(t *testing.T) {
 	if n := e.Next(lab.Context(t), unit); !strings.HasPrefix(n.Version, "3.5.") || len(n.Changed) > 0 {
 		t.Errorf("before the upgrade: %+v", n)
 	}
-	if err := errors.Join(os.Remove(s.Program), os.Symlink(lab.Binary(t, "3.6"), s.Program)); err != nil {
+	if err := os.Remove(s.Program); err != nil {
+		t.Fatal(err)
+	}
+	if n := e.Next(lab.Context(t), unit); n.Err != nil {
+		t.Errorf("a link that the agent cannot follow bars the member: %v", n.Err)
+	}
+	if err := os.Symlink(lab.Binary(t, "3.6"), s.Program); err != nil {
 		t.Fatal(err)
 	}
 	if n := e.Next(lab.Context(t), unit); !strings.HasPrefix(n.Version, "3.6.") || len(n.Changed) != 1 {

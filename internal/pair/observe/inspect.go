@@ -45,7 +45,7 @@ func (ins *Inspector) inspectLocal(ctx context.Context, f *preflight.Facts, deep
 	}
 	f.Space = preflight.InspectSpace(cfg.DataDir)
 	ins.inspectProcess(ctx, f)
-	ins.raft.installed.note(f.Process.StartID, f.Process.Restarter.Service, f.Process.Next.Version)
+	ins.raft.installed.note(f.Process)
 	f.Client.TLS = strings.HasPrefix(cfg.ClientURL, "https:")
 	f.Peer.TLS = strings.HasPrefix(cfg.PeerURL, "https:")
 	f.Client.Unverified = cfg.Dialer.ClientTLS != nil && cfg.Dialer.ClientTLS.InsecureSkipVerify

@@ -7,6 +7,7 @@ import (
 
 	etcdapi "twok/internal/etcd/api"
 	etcdprocess "twok/internal/etcd/process"
+	"twok/internal/pair/preflight"
 )
 
 // This file finds the version of etcd's next start, by which a log is judged to be exposed (P33).
@@ -24,12 +25,24 @@ type nextBinary struct {
 	readAt  time.Time
 }
 
-func (i *nextBinary) note(p etcdprocess.StartID, unit etcdprocess.Service, version string) {
+// note takes in what the checks have seen. Without etcd's unit they may name the old binary.
+func (i *nextBinary) note(p preflight.Process) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.process = p
-	i.unit = unit
-	i.version = etcdapi.Minor(version)
+	if p.Restarter.Err != nil {
+		i.readAt = time.Time{} // so that nextVersion looks with the unit as last known
+		return
+	}
+	i.unit = p.Restarter.Service
+	i.set(p.StartID, p.Next)
+}
+
+// set keeps the last version for a process if the binary could not be tried. i.mu is held.
+func (i *nextBinary) set(process etcdprocess.StartID, next etcdprocess.Next) {
+	if next.Version != "" || process != i.process {
+		i.version = etcdapi.Minor(next.Version)
+	}
+	i.process = process
 	i.readAt = time.Now()
 }
 
@@ -44,9 +57,7 @@ func (ins *Inspector) nextVersion(ctx context.Context, etcd etcdprocess.Process)
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if i.process != etcd.StartID || time.Since(i.readAt) >= installedInterval {
-		i.process = etcd.StartID
-		i.version = etcdapi.Minor(ins.cfg().Etcd.Next(ctx, i.unit).Version)
-		i.readAt = time.Now()
+		i.set(etcd.StartID, ins.cfg().Etcd.Next(ctx, i.unit))
 	}
 	return max(stored, i.version)
 }
