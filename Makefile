@@ -259,6 +259,10 @@ test-platforms: bin/dist ## gate: two setups of etcd, each from the installation
 test-platforms-full: bin/dist ## all named platforms, Docker, and each pair of supported choices; as root
 	@$(PLATFORMS_TEST)
 
+.PHONY: test-cgroup2
+test-cgroup2: bin/dist ## a static pod, Docker and Podman on cgroup v2, in an emulated Debian; as root
+	@TWOK_GUEST=1 TWOK_DIST=$(CURDIR)/bin/dist go test -count=1 -timeout 3h -v ./testing/e2e/guest -run '$(GUEST)'
+
 .PHONY: test-kubeadm test-patroni
 test-patroni: bin/dist ## Debian's Patroni and PostgreSQL on a pair: partition, power loss, reboot; as root
 	@TWOK_DIST=$(CURDIR)/bin/dist TWOK_TEST_TIMEOUT=40m \

@@ -47,7 +47,7 @@ func (s Step) command(ctx context.Context, checkout string, out io.Writer) *exec
 	}
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Dir = checkout
-	cmd.Env = append(cmd.Environ(), "TWOK_GATE=1") // see lab.Missing
+	cmd.Env = append(cmd.Environ(), makeVariables(), "TWOK_GATE=1") // see lab.Missing
 	cmd.Stdout = out
 	cmd.Stderr = out
 	// make passes a signal on to its shell only, so the whole group gets it.

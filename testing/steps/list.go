@@ -35,6 +35,8 @@ var List = []Step{
 	{Target: "test-stories", Tier: Nightly, Needs: everything, Reads: Product},
 	{Target: "test-safety", Tier: Nightly, Needs: namespaces, Reads: Product},
 	{Target: "test-safety-live", Tier: Nightly, Needs: namespaces, Reads: Product},
+	{Target: "test-cgroup2", Tier: Nightly, Needs: nodes, Reads: Product,
+		PartSetting: "GUEST=%s", Parts: []string{"StaticPod", "Docker", "Podman", "Quadlet"}},
 	{Target: "test-wal-long", Tier: Nightly, Needs: servers, Reads: Models},
 	{Target: "test-nodeloss-race", Tier: Nightly, Needs: []Need{kubernetes, compiler}, Reads: Product},
 	{Target: "mutants-nodeloss", Tier: Nightly, Needs: []Need{kubernetes}, Reads: Product},

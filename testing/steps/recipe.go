@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
 	"regexp"
 	"strings"
@@ -32,6 +33,7 @@ func output(ctx context.Context, dir, program string, args ...string) (string, e
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Dir = dir
+	cmd.Env = append(cmd.Environ(), makeVariables())
 	cmd.Stderr = &stderr
 	text, err := cmd.Output()
 	if err != nil {
@@ -39,4 +41,11 @@ func output(ctx context.Context, dir, program string, args ...string) (string, e
 			bytes.TrimSpace(stderr.Bytes()))
 	}
 	return strings.TrimSpace(string(text)), nil
+}
+
+// makeVariables passes on the variables of the calling make, but none of its options. With -i, for
+// example, a step that fails would be stored as a pass.
+func makeVariables() string {
+	_, variables, _ := strings.Cut(os.Getenv("MAKEFLAGS"), "-- ")
+	return "MAKEFLAGS=-- " + variables
 }

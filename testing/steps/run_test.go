@@ -177,3 +177,9 @@ func TestTiersAndParts(t *testing.T) {
 		t.Errorf("an unknown step: %v", err)
 	}
 }
+
+func TestOptionsOfMakeHideNoFailure(t *testing.T) {
+	p := newProject(t)
+	t.Setenv("MAKEFLAGS", "i -- PART=7")
+	p.expect(t.Context(), Select(nil, Gate, []string{"flaky", "a"}), "flaky a7", ErrNotPassed)
+}
