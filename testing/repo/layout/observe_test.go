@@ -19,7 +19,7 @@ var readOnly = map[string]string{
 	"twok/arbiter":                        "FormatID Record Version",
 	"twok/internal/etcd/api": "Alarms Denied Dialable First Leaderless Listed Member Minor NudgeKey " +
 		"RecordChanged SameMember Syncs WithRoots WrongScheme",
-	"twok/internal/etcd/process":     "Flags Process Reader Recaller StartID",
+	"twok/internal/etcd/process":     "Flags Next Process Reader Recaller Service StartID",
 	"twok/internal/pair/agentreport": "IsPreferredOver ReadLocal Report",
 	"twok/internal/pair/member": "Changes Configuration ErrBehind ErrBusy ErrHeld Held LastV2Request " +
 		"OnlyEver PeekDir ReadServing Serving StoredMembers StoredMembership " +
