@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -123,9 +124,13 @@ func (s *site) inspectRaft(running *node) raftconf.Finding {
 		f.Snapshots = append(f.Snapshots, raftconf.Snapshot{Index: r.index, Written: r.written,
 			Raft: configurationOf(r.cs), List: r.db.list()})
 	}
+	// The agent lists the files by their names, and a replay may write one below a received one.
+	byIndex := func(a, b raftconf.Snapshot) int { return cmp.Compare(a.Index, b.Index) }
+	slices.SortStableFunc(f.Snapshots, byIndex)
+	received := len(f.Snapshots) > 0 && f.Snapshots[len(f.Snapshots)-1].Index > f.Applied
 	last, _ := d.last()
 	switch {
-	case f.Applied == 0, last < f.Applied, d.newestFile() > f.Applied:
+	case f.Applied == 0, last < f.Applied, received:
 		return raftconf.Finding{} // the files are not of one moment
 	case f.Agrees(e):
 		return raftconf.Finding{State: failover.RaftAgrees}
