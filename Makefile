@@ -160,8 +160,11 @@ test-regressions: ## gate: the stories of testing/e2e that have shown a fault in
 test-compat: ## gate: what was released still works, and what it stored still opens
 	@go test -count=1 ./testing/repo/compat
 
+# At idle priority a step can wait for a processor for longer than go test's ten minutes.
+IDLE_TEST := go test -count=1 -timeout 2h
+
 test-models: ## gate: the saved counterexamples, and the explorer and the simulation with fixed seeds
-	@go test -count=1 ./internal/pair/failover ./testing/model/explore ./testing/model/sim
+	@$(IDLE_TEST) ./internal/pair/failover ./testing/model/explore ./testing/model/sim
 
 test-race: ## the race detector on the packages that start goroutines; needs a C compiler
 	@go run ./testing/tools/maketest -name test-race -race -short -skip '$(RACE_SKIP)' $(CONCURRENT) ./testing/e2e
@@ -355,7 +358,7 @@ lint: ## formatting, vet, staticcheck and the rules for imports
 	go vet ./...
 	go vet -tags failpoints ./internal/failpoint
 	$$(go run ./testing/tools/build staticcheck) ./...
-	go test ./testing/repo/layout
+	$(IDLE_TEST) ./testing/repo/layout
 
 .PHONY: lint-workflows vulncheck
 lint-workflows: ## gate: actionlint on the workflows of GitHub Actions
@@ -372,8 +375,8 @@ docs: ## regenerate the generated parts of docs/: commands and flags, reasons, c
 
 rules: ## each rule of the protocol is taken away, and a test notices it
 	@go run ./testing/model/mutants -v -checks tables -keys testing/model/mutants/rules.txt
-	@go test -count=1 ./testing/model/explore -run '^Test(Replay|Recorded)$$'
-	@go test -count=1 ./testing/model/sim -run '^Test(Rules|Blind)$$'
+	@$(IDLE_TEST) ./testing/model/explore -run '^Test(Replay|Recorded)$$'
+	@$(IDLE_TEST) ./testing/model/sim -run '^Test(Rules|Blind)$$'
 
 FUZZ_RUNS ?= 200000
 # A number of runs, because Go sometimes reports the end of a time limit as a failure.
@@ -389,7 +392,7 @@ test-wal-long: ## the long forms of walsurgery's tests, with every fault on ever
 	@TWOK_LONG=1 go run ./testing/tools/maketest -name test-wal-long -timeout 2h ./walsurgery
 
 test-failpoints: ## gate: the failpoints, which exist only with their build tag
-	@go test -count=1 -tags failpoints ./internal/failpoint
+	@$(IDLE_TEST) -tags failpoints ./internal/failpoint
 
 proof: ## the machine checks of the safety argument
 	testing/tools/proof.sh 300s
