@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"slices"
 
 	"twok/arbiter"
@@ -23,6 +24,15 @@ type Writes struct {
 // liesBeyond says whether the log that ended at end cannot have had the entry at.
 func liesBeyond(at, end arbiter.Position) bool { return at.Index > end.Index || at.Term > end.Term }
 
+// logEnd is where the survivor's log ended at the newest claim. Once that claim is given back, only
+// its fork in the history still shows that (P21).
+func logEnd(rec arbiter.Record) arbiter.Position {
+	newest, _ := historyEntryFor(rec, rec.Generation)
+	beforeFork := arbiter.Position{Index: max(newest.Fork.Index, 1) - 1,
+		Term: max(newest.Fork.Term, 1) - 1}
+	return cmp.Or(rec.ClaimEnd, beforeFork)
+}
+
 // sharedTerm is the last term that the pair is known to have had with the member of these data.
 // Later claims and moves leave it as it is, although they move the record's log end.
 func sharedTerm(rec arbiter.Record, d Data) uint64 {
@@ -35,11 +45,11 @@ func sharedTerm(rec arbiter.Record, d Data) uint64 {
 		// The leader may change between the drain's claim and the removal, which both members have.
 		return max(first.Fork.Term, d.Writes.RemovalTerm)
 	case rec.Generation == t.Generation+1:
-		return rec.ClaimEnd.Term
+		return logEnd(rec).Term
 	case first.First != t.Generation+1: // an entry has only the fork of its first claim
 		return t.Term
 	}
-	return min(first.Fork.Term-1, rec.ClaimEnd.Term)
+	return min(first.Fork.Term-1, logEnd(rec).Term)
 }
 
 // wentOn says whether this member may have committed entries without the survivor. A claim removes
@@ -55,7 +65,7 @@ func wentOn(rec arbiter.Record, d Data) bool {
 	}
 	committed := arbiter.Position{Index: d.Committed(), Term: d.Writes.CommitTerm}
 	electedItself := d.Writes.OwnVote && committed.Term > sharedTerm(rec, d)
-	return electedItself || d.Confs.Self && liesBeyond(committed, rec.ClaimEnd)
+	return electedItself || d.Confs.Self && liesBeyond(committed, logEnd(rec))
 }
 
 // holdsOwnWrites says whether the data may have acknowledged writes that the survivor lacks.
@@ -64,7 +74,7 @@ func holdsOwnWrites(rec arbiter.Record, d Data) bool {
 		return d.Writes.Newest.Index != 0
 	}
 	newest := d.Writes.Newest
-	beyondEnd := d.Confs.Self && newest.Index > rec.ClaimEnd.Index
+	beyondEnd := d.Confs.Self && newest.Index > logEnd(rec).Index
 	return wentOn(rec, d) && (newest.Term > sharedTerm(rec, d) || beyondEnd)
 }
 

@@ -39,6 +39,11 @@ func TestRejoinReportsOwnWrites(t *testing.T) {
 		move := Move{Cluster: clusterID, Above: 3, Survivor: s.Rec.Survivor, Applied: at(900, 9)}
 		s.Rec = move.Record("new", Stamp{})
 	}
+	gaveBack := func(s *State) {
+		d := Data{Member: idB, Term: 9, Last: at(900, 9), Token: Token{Generation: s.Rec.Generation}}
+		whole := NoteWhole(s.Rec, idB, idC, 800, Stamp{})
+		s.Rec = givenBack(Claim(whole, d, "", Stamp{}), Own{}, d, Stamp{})
+	}
 	type edits = []func(*State)
 	for name, c := range map[string]struct {
 		edits edits
@@ -63,6 +68,8 @@ func TestRejoinReportsOwnWrites(t *testing.T) {
 		"the survivor has claimed again":      {edits{wrote(at(120, 6), at(119, 6)), elected, claimedAgain}, true, RolledBack},
 		"after a claim that had no effect":    {edits{wrote(at(120, 6), at(119, 6)), claimedAgain}, false, RolledBack},
 		"a former leader that was lost twice": {edits{wrote(at(100, 5), at(130, 5)), elected, secondOfARun}, false, RolledBack},
+		"a later claim was given back":        {edits{wrote(at(100, 5), at(130, 5)), elected, gaveBack}, false, None},
+		"the same, and it has led":            {edits{wrote(at(120, 6), at(119, 6)), elected, gaveBack}, true, RolledBack},
 		"the survivor was moved":              {edits{wrote(at(120, 6), at(119, 6)), elected, moved}, true, RecordElsewhere},
 		"a former leader, left out of a move": {edits{wrote(at(99, 5), at(99, 5)), elected, moved}, false, RecordElsewhere},
 		"a new cluster with a client":         {edits{wrote(at(9, 2), at(9, 2)), founded, forced}, true, None},
