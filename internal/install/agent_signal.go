@@ -52,7 +52,7 @@ func planSignal(ctx context.Context, in *installation) (string, error) {
 			return "", err
 		}
 	}
-	return etcd.DataDir, in.addDropIn(ctx, etcd.Unit, etcd.DataDir, etcd.Container != "")
+	return etcd.DataDir, in.addDropIn(ctx, etcd.Unit, etcd.DataDir)
 }
 
 func accountOf(etcd etcdprocess.Local) systemd.Account {
@@ -106,12 +106,7 @@ func planWithoutEtcd(ctx context.Context, in *installation) (dataDir string, err
 	if err := errors.Join(err, in.keepRoot()); err != nil {
 		return "", err
 	}
-	installed, err := installedUnit(filepath.Join(unit+".d", etcdDropIn))
-	if err != nil {
-		return "", err
-	}
-	// Without a process, only the installed drop-in shows that the unit runs a container.
-	return dataDir, in.addDropIn(ctx, unit, dataDir, installed != nil && installed.Resets("ExecStop"))
+	return dataDir, in.addDropIn(ctx, unit, dataDir)
 }
 
 // keepRoot makes --run-as root last, because the agent needed it to read etcd's files.
@@ -144,8 +139,7 @@ func dropIns() []string {
 }
 
 // addDropIn gives etcd's unit its hooks. An etcd without a unit, such as one in a pod, has none.
-func (in *installation) addDropIn(ctx context.Context, etcdUnit, dataDir string,
-	runsContainer bool) error {
+func (in *installation) addDropIn(ctx context.Context, etcdUnit, dataDir string) error {
 	if etcdUnit == "" {
 		in.Unit.Set("Environment")
 		return nil
@@ -154,15 +148,19 @@ func (in *installation) addDropIn(ctx context.Context, etcdUnit, dataDir string,
 	if err != nil {
 		return err
 	}
+	s, err := systemd.Show(ctx, etcdUnit)
+	if err != nil && systemd.Booted() {
+		return err
+	}
 	if in.get("on-stop") == "stop" {
 		text.Set("ExecStop")
-	} else if runsContainer {
+	} else if s.Loaded {
 		if err := handOverFirst(ctx, etcdUnit, text); err != nil {
 			return err
 		}
 	}
 	// Without Type=notify the start of the unit promises nothing, and must not wait.
-	if s, err := systemd.Show(ctx, etcdUnit); err != nil || !s.Notifies {
+	if !s.Notifies {
 		text.Set("ExecStartPost")
 	}
 	in.Unit.Rename("etcd.service", etcdUnit)
@@ -170,11 +168,11 @@ func (in *installation) addDropIn(ctx context.Context, etcdUnit, dataDir string,
 	return nil
 }
 
-// handOverFirst puts the drop-in's ExecStop before the unit's own, which end etcd's container.
+// handOverFirst puts the drop-in's ExecStop before the unit's own, which end etcd or its container.
 // systemd can only append to that list or empty it, so the drop-in repeats the unit's commands.
 func handOverFirst(ctx context.Context, etcdUnit string, dropIn *systemd.Unit) error {
 	own, err := systemd.ListBefore(ctx, etcdUnit, etcdDropIn, "ExecStop")
-	if err != nil {
+	if err != nil || len(own) == 0 {
 		return err
 	}
 	dropIn.Set("ExecStop", append([]string{"", dropIn.Get("ExecStop")}, own...)...)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"twok/internal/systemdtext"
@@ -47,9 +46,6 @@ func listBefore(fragment string, dropIns []string, name, key string) (values []s
 	}
 	return values, nil
 }
-
-// Resets says whether the text empties a list.
-func (u *Unit) Resets(key string) bool { return slices.Contains(u.assignments(key), "") }
 
 func (u *Unit) assignments(key string) (values []string) {
 	for _, line := range u.lines {
