@@ -183,7 +183,8 @@ test-clouds: ## the arbiters in Azure Blob and Google Cloud Storage, on emulator
 	@TWOK_TEST_CLOUDS=1 go test -count=1 -timeout 30m ./testing/e2e/clouds
 
 test-scenarios: bin/twok bin/scenario ## gate: a scenario for each kind of fault; as root
-	@exec bin/scenario --twok bin/twok --gate
+	@printf '%s\n' 1-of-2 2-of-2 | xargs -P 2 -I PART \
+		bin/scenario --twok bin/twok --gate --part PART --dir bin/safety/PART
 
 test-proxy: ## gate: clients of a real pair behind twok proxy, through a partition; as root
 	@go test -count=1 ./testing/e2e/proxy -run PairLinkCut

@@ -54,3 +54,16 @@ func Gate() ([]Cell, error) {
 	}
 	return cells, nil
 }
+
+// Part returns every Mth cell for a share such as N-of-M. A scenario mostly waits, so the parts can
+// be played at the same time.
+func Part(cells []Cell, share string) (part []Cell, err error) {
+	var n, of int
+	if _, err := fmt.Sscanf(share+"\n", "%d-of-%d\n", &n, &of); err != nil || n < 1 || n > of {
+		return nil, fmt.Errorf("the part %q is not of the form 2-of-3", share)
+	}
+	for i := n - 1; i < len(cells); i += of {
+		part = append(part, cells[i])
+	}
+	return part, nil
+}

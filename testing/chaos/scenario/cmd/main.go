@@ -31,11 +31,11 @@ func main() {
 }
 
 type flags struct {
-	sel, dir, twok, failpoints, replay, totals, links, takeover string
-	seed                                                        uint64
-	rounds, failovers                                           int
-	soak                                                        time.Duration
-	list, gate, real, v6, keep, untilRed, table                 bool
+	sel, dir, twok, failpoints, replay, totals, links, takeover, part string
+	seed                                                              uint64
+	rounds, failovers                                                 int
+	soak                                                              time.Duration
+	list, gate, real, v6, keep, untilRed, table                       bool
 }
 
 // random says whether the run is a soak, which plays cells in random order up to a limit.
@@ -95,6 +95,7 @@ func start() (status int, err error) {
 	var f flags
 	fs := flag.NewFlagSet("scenario", flag.ContinueOnError)
 	fs.StringVar(&f.sel, "select", "", "play the cells that match this `expression`, of all, instead of the default ones; see testing/chaos/scenario")
+	fs.StringVar(&f.part, "part", "1-of-1", "play only this `share` of the cells, as in 2-of-3")
 	fs.BoolVar(&f.list, "list", false, "list the cells and play nothing")
 	fs.StringVar(&f.dir, "dir", "bin/safety", "`directory` for what runs leave")
 	fs.StringVar(&f.twok, "twok", "", "the `program`; by default it is built")
@@ -163,6 +164,9 @@ func start() (status int, err error) {
 		all := len(cells)
 		cells = scenario.Possible(cells)
 		fmt.Printf("TWOK_HARNESS=proxy: %d of %d scenarios, those that need no namespaces\n", len(cells), all)
+	}
+	if cells, err = scenario.Part(cells, f.part); err != nil {
+		return 2, err
 	}
 	if f.list {
 		for _, c := range cells {
