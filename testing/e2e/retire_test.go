@@ -224,18 +224,19 @@ func TestRetirementStopsAForcedMember(t *testing.T) {
 	m.statusSays(m.survivor, 1, "MAY BE LOST")
 }
 
-// The survivor never reads a note in the retired record, and on 3.6 it cannot claim without one
+// The survivor never reads a note in the former record, and on 3.6 it cannot claim without one
 // (P34). So a vote for the other member would make that member's loss stop the writes.
-func TestNoVoteByARetiredRecord(t *testing.T) {
+func TestNoVoteByAFormerRecord(t *testing.T) {
 	long(t)
 	m := moveAlone(forcing(t, "3.6"))
 	m.Must(m.StartArbiter(m.WaitContext()))
-	m.rebind("--old-arbiter", m.Arbiter)
 	kept := m.ledger(m.survivor)
 	m.HealLink()
 	m.Must(m.Site(m.left).Start())
 	m.reason(m.left, "record-elsewhere")
-	m.statusSays(m.left, 1, "the record is retired")
+	m.statusSays(m.left, 1, "point both agents to the same arbiter")
+	m.rebind("--old-arbiter", m.Arbiter)
+	m.retired()
 	m.Must(m.Site(m.left).Kill())
 	kept.more(20)
 	m.Must(m.Site(m.left).Start())

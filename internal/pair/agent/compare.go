@@ -17,6 +17,7 @@ import (
 	"twok/internal/pair/digest"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/member"
+	pairtoken "twok/internal/pair/token"
 	"twok/rejoin"
 )
 
@@ -47,7 +48,17 @@ func (a *Agent) compare(ctx context.Context, act failover.Action, e *failover.Ev
 	defer stop()
 	connecting, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
-	err = a.kept.use(connecting, s, func() (err error) {
+	err = a.kept.use(connecting, s, func() error {
+		reading, cancel := context.WithTimeout(ctx, memberTimeout)
+		defer cancel()
+		get, err := s.Connection.Get(reading, pairtoken.Key)
+		if err != nil {
+			return fmt.Errorf("read the survivor's pair token: %w", err)
+		}
+		e.Token = pairtoken.OfThisCluster(get)
+		if e.Token.IsElsewhere(act.RecordID) { // no promotion follows, so spare the survivor its hash
+			return errors.New("the survivor is bound to another record")
+		}
 		e.Equal, err = a.compareWith(ctx, s, site)
 		return err
 	})

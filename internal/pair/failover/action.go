@@ -156,7 +156,7 @@ type Action struct {
 	Cluster    uint64 // Rewrite: the cluster ID of the prepared log
 	Why        Reason // Rewrite without Keep
 	Generation uint64 // WriteToken
-	RecordID   string // WriteToken
+	RecordID   string // WriteToken, Compare
 
 	Live      bool             // ReadData
 	Fallback  Fallback         // Append: for the post-mortem
@@ -255,7 +255,7 @@ type Event struct {
 	Equal    bool             // Compared with Done: the hashes were equal
 	Position arbiter.Position // Sampled
 	Voters   Voters           // Sampled
-	Token    Token            // TokenWritten, Sampled, with Done: what this member has applied
+	Token    Token            // TokenWritten, Sampled: this member's; Compared: the survivor's
 
 	Stamp    Stamp  // a fresh nonce and the clock
 	RecordID string // a fresh record ID, for Create

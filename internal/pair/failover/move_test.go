@@ -146,3 +146,17 @@ func TestRestoredMemberIsFounded(t *testing.T) {
 		same(t, name, s.Why == Founded, c.want == Fenced)
 	}
 }
+
+func TestNoPromotionByAFormerRecord(t *testing.T) {
+	s := representative(CatchingUp)
+	s.SiteAction = Compare
+	compared := Event{Kind: Compared, Outcome: Done, Equal: true,
+		Token: Token{Present: true, RecordID: s.Rec.ID}}
+	next, _ := Step(s, compared)
+	same(t, "by the survivor's record", next.Phase, Promoting)
+	compared.Token.RecordID = "new"
+	next, _ = Step(s, compared)
+	same(t, "by another one", next.Why, RecordElsewhere)
+	same(t, "the next action", next.SiteAction, ListMembers)
+	same(t, "the wait", next.JoinWait, s.P.MinRun/4)
+}

@@ -47,6 +47,11 @@ func (v *View) relation() relation {
 // isOlder says whether the token is the record's, of an earlier generation.
 func (r relation) isOlder() bool { return r == behind || r == reinstated }
 
+// IsElsewhere says whether the token binds the pair to another record than this one.
+func (t Token) IsElsewhere(recordID string) bool {
+	return t.relationTo(&arbiter.Record{ID: recordID}) == elsewhere
+}
+
 // isFor says whether this is a token that can be read, and belongs to the record.
 func (t Token) isFor(rec *arbiter.Record) bool { return t.relationTo(rec) >= behind }
 

@@ -27,7 +27,6 @@ func TestRefusedOperations(t *testing.T) {
 		{RecordForeign, trust, func(s *State) { s.Obs.Cluster++ }},
 		{Founded, trust &^ ToRejoin, func(s *State) { s.Obs.Founded = true }},
 		{FoundedInUse, trust, func(s *State) { s.Obs.Founded, s.Obs.InUse = true, true }},
-		{RecordElsewhere, ToBePromoted, func(s *State) { s.Rec.Reason = retiredReason }},
 		{RecordOld, trust, func(s *State) { s.HighestGeneration++ }},
 		{Paused, ToStopForClaim | ToRunOrder | ToFinishClaim | claim | ToRejoin | ToBePromoted | restart,
 			func(s *State) { s.Rec.Pause = true }},

@@ -414,7 +414,7 @@ func (m *machine) stepCatchingUp() {
 	case s.JoinWait > 0: // each comparison hashes the survivor's database
 	default:
 		s.Promotion = NotCompared
-		m.emit(Action{Kind: Compare, ID: m.self()})
+		m.emit(Action{Kind: Compare, ID: m.self(), RecordID: s.Rec.ID})
 	}
 }
 
@@ -444,6 +444,10 @@ func (m *machine) onCompared() {
 		return
 	}
 	switch why := m.whyNotPromoted(); {
+	case m.e.Token.IsElsewhere(s.Rec.ID): // the survivor would never read this learner's note (P34)
+		s.Why = RecordElsewhere
+		s.JoinWait = s.P.MinRun / 4
+		m.pollList()
 	case m.e.Outcome != Done:
 		if why == NotKeepingUp {
 			s.Why = why

@@ -157,6 +157,7 @@ func (a *agent) answered(j *job, n *node) bool {
 		}
 		return false
 	}
+	j.e.Token = n.state.token
 	j.e.Equal = mine == theirs
 	if !j.e.Equal {
 		w.violation("%s: the key spaces differ at revision %d", s.name, j.rev)

@@ -285,7 +285,7 @@ func (w *world) endFaults() (string, int) {
 	for _, x := range w.sites[:2] {
 		if (x.n == nil || x.n.lead == 0) && x.behindRemoval() {
 			w.logf("%s", w.show())
-			return "etcd-behind-removal", recoveryTicks
+			return "etcd-behind-removal:" + ends[0] + "+" + ends[1], recoveryTicks
 		}
 	}
 	w.logf("%s", w.show())
