@@ -386,7 +386,8 @@ func TestDamagedLogs(t *testing.T) {
 			e = readAsEtcd(etcdDir)
 			o, err := Open(nil, dir)
 			if err != nil {
-				if e.err == nil {
+				// etcd also takes a log that is torn before its first snapshot record, and so is empty.
+				if e.err == nil && len(e.snaps)+len(e.ents) > 0 {
 					t.Fatalf("%d: %v, but etcd repairs it", n, err)
 				}
 				continue

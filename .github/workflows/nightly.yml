@@ -28,3 +28,4 @@ jobs:
           path: |
             /var/tmp/cache/twok/steps
             bin/test*/*.log
+            bin/safety

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"twok/testing/lab"
 )
 
 // callerVariable makes the test binary a caller of Output, which runs the program that it names.
@@ -86,7 +88,7 @@ func TestRootRunsItAsNobody(t *testing.T) {
 func TestRootGivesItItsOwnNamespaces(t *testing.T) {
 	needRoot(t)
 	if err := exec.Command("unshare", "--net", "--pid", "--ipc", "true").Run(); err != nil {
-		t.Skip("this root may not create namespaces:", err)
+		lab.Missing(t, "this root may not create namespaces: "+err.Error())
 	}
 	for _, kind := range []string{"net", "pid", "ipc"} {
 		ours, err := os.Readlink("/proc/self/ns/" + kind)

@@ -28,7 +28,7 @@ var List = []Step{
 	{Target: "test-failpoints", Tier: Gate, Reads: Product, Idle: true},
 	{Target: "test-models", Tier: Gate, Reads: Models, Idle: true},
 
-	{Target: "gate-new-home", Tier: Nightly, Needs: everything},
+	{Target: "gate-new-home", Tier: Nightly, Needs: nodes},
 	{Target: "test-versions", Tier: Nightly, Needs: servers, Reads: Product},
 	{Target: "test-stores", Tier: Nightly, Needs: []Need{apt, node, kubernetes}, Reads: Product},
 	{Target: "test-race", Tier: Nightly, Needs: []Need{compiler}, Reads: Product},

@@ -102,6 +102,8 @@ func (p *pair) reboot() {
 func (p *pair) expectHandOver() {
 	if st := p.until("b", "is alone", isAlone); st.Reason != "handed-over" {
 		p.Errorf("the guest has not handed over: the other member says %s", st.Reason)
+	} else if st.Generation != p.generation+1 { // an ordinary claim has ended it
+		p.Errorf("the hand-over was cut off: the generation was %d, and is %d", p.generation, st.Generation)
 	}
 	p.written()
 }

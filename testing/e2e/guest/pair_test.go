@@ -43,6 +43,8 @@ type pair struct {
 	tls       *lab.TLS
 	writer    *lab.Writer
 	began     time.Time
+	// generation is that in which the pair was last armed.
+	generation uint64
 }
 
 // newPair has started b's etcd. The guest has certificates, and etcd's program as /image/bin/etcd.
@@ -173,6 +175,7 @@ func (p *pair) until(site, what string, is func(agent.Status) bool) (st agent.St
 func (p *pair) armed() {
 	p.Helper()
 	for _, m := range p.members() {
-		p.until(m.Name, "is armed", func(st agent.Status) bool { return st.Armed && st.Whole })
+		st := p.until(m.Name, "is armed", func(st agent.Status) bool { return st.Armed && st.Whole })
+		p.generation = st.Generation
 	}
 }

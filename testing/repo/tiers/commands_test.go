@@ -86,3 +86,36 @@ var subtests = regexp.MustCompile(`/(\([^)]*\)|[^|])*`)
 func matchesTest(pattern, name string) bool {
 	return regexp.MustCompile(subtests.ReplaceAllString(pattern, "")).MatchString(name)
 }
+
+var group = regexp.MustCompile(`\(([^()]*)\)`)
+
+// alternatives multiplies out the groups of a pattern.
+func alternatives(pattern string) (all []string) {
+	at := group.FindStringSubmatchIndex(pattern)
+	if at == nil {
+		return strings.Split(pattern, "|")
+	}
+	for choice := range strings.SplitSeq(pattern[at[2]:at[3]], "|") {
+		all = append(all, alternatives(pattern[:at[0]]+choice+pattern[at[1]:])...)
+	}
+	return all
+}
+
+// staleNames are the parts of -run and -bench that name no function, as after a renaming.
+func (s *source) staleNames(c command) (stale []string) {
+	for flag, prefix := range map[string]string{"run": "Test", "bench": "Benchmark"} {
+		for _, pattern := range alternatives(subtests.ReplaceAllString(c.flags[flag], "")) {
+			found := pattern == "" || pattern == "^$"
+			for _, namesakes := range s.functions {
+				found = found || slices.ContainsFunc(namesakes, func(f *function) bool {
+					return strings.HasPrefix(f.Name.Name, prefix) &&
+						steps.NamesPackage(c.line, f.file.dir) && matchesTest(pattern, f.Name.Name)
+				})
+			}
+			if !found {
+				stale = append(stale, pattern)
+			}
+		}
+	}
+	return stale
+}

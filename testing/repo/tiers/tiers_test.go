@@ -51,6 +51,11 @@ func TestEverythingBelongsToAStep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	for _, c := range commands {
+		if stale := s.staleNames(c); len(stale) > 0 {
+			t.Errorf("no test has the names %q of: %s", stale, c.line)
+		}
+	}
 	orphans := s.orphans(commands)
 	for _, names := range noStep {
 		for _, name := range names {
@@ -82,6 +87,10 @@ func TestOrphansAreFound(t *testing.T) {
 	})
 	if err != nil {
 		t.Fatal(err)
+	}
+	renamed := commandsOf("go test ./p -run '^Test(Full|Gone)$|Slow/x'")[0]
+	if got := s.staleNames(renamed); !slices.Equal(got, []string{"^TestGone$"}) {
+		t.Errorf("the stale names are %q", got)
 	}
 	const complete = "TWOK_P=full go test -tags tag ./p -slow -fuzz It"
 	const all = "TWOK_P p.FuzzIt p.TestFull p.TestLong p.TestSlow p.TestTag"

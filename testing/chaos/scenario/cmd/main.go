@@ -163,7 +163,7 @@ func start() (status int, err error) {
 	if cluster.Proxy() && f.sel == "" {
 		all := len(cells)
 		cells = scenario.Possible(cells)
-		fmt.Printf("TWOK_HARNESS=proxy: %d of %d scenarios, those that need no namespaces\n", len(cells), all)
+		fmt.Printf("left out: %d of %d scenarios, which TWOK_HARNESS=proxy cannot play\n", all-len(cells), all)
 	}
 	if cells, err = scenario.Part(cells, f.part); err != nil {
 		return 2, err
