@@ -130,7 +130,7 @@ func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Ev
 	case failover.Sample:
 		return a.sample(call, e)
 	case failover.WriteToken:
-		return a.writeToken(call, act, e)
+		return a.writeToken(ctx, timeout, act, e)
 	}
 	return a.executor.perform(ctx, act, e)
 }

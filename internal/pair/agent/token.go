@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -19,7 +20,15 @@ import (
 // writeToken writes the pair token by P14. Everything that needs the local member
 // goes over one connection that is dialled once: should etcd be restarted in
 // between, the transaction cannot reach the new process.
-func (a *Agent) writeToken(ctx context.Context, act failover.Action, e *failover.Event) error {
+//
+// The timeout begins anew for the transaction. On a slow link the reads before it take most of that
+// time, and a transaction that is cut off disarms this member.
+func (a *Agent) writeToken(ctx context.Context, timeout time.Duration, act failover.Action,
+	e *failover.Event) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	limit := time.AfterFunc(timeout, func() { cancel(context.DeadlineExceeded) })
+	defer limit.Stop()
 	c, err := a.cfg().Dialer.Once(a.cfg().ClientURL)
 	if err != nil {
 		return setOutcome(e, err)
@@ -28,9 +37,13 @@ func (a *Agent) writeToken(ctx context.Context, act failover.Action, e *failover
 		if old.Present && !old.Bad && (old.RecordID != act.RecordID || old.Generation > act.Generation) {
 			return errors.New("the data is bound to another record or a later generation")
 		}
-		return nil
+		limit.Reset(timeout)
+		return ctx.Err()
 	}
 	t, sent, err := pairtoken.Write(ctx, a.cfg().Dialer, c, act.RecordID, act.Generation, mayReplace)
+	if cause := context.Cause(ctx); err != nil && cause == context.DeadlineExceeded {
+		err = fmt.Errorf("%v after %v: %w", err, timeout, cause)
+	}
 	err = errors.Join(err, c.Close())
 	switch {
 	case t.Present:

@@ -39,7 +39,7 @@ func TestTokenIsDialledOnce(t *testing.T) {
 	}()
 	a := &Agent{executor: executor{config: inForce(Config{ClientURL: "http://" + l.Addr().String()}), log: zap.NewNop(), hooks: noHooks{}}}
 	e := failover.Event{}
-	if err := a.writeToken(ctx, failover.Action{Kind: failover.WriteToken, RecordID: "record", Generation: 1}, &e); err == nil || e.Outcome != failover.Failed {
+	if err := a.writeToken(ctx, lab.WaitTimeout, failover.Action{Kind: failover.WriteToken, RecordID: "record", Generation: 1}, &e); err == nil || e.Outcome != failover.Failed {
 		t.Errorf("%v, %v", e.Outcome, err)
 	}
 	if n := dialled.Load(); n != 1 {
