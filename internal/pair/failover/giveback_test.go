@@ -118,7 +118,7 @@ func TestGiveBackAfterRefusals(t *testing.T) {
 	rec := recordOf(idA, "won")
 	own := Own{RecordID: rec.ID, Generation: rec.Generation, Nonces: [4]string{"won", "old"}, Mark: 9}
 	for _, want := range [][4]string{
-		{"1", "won", "old"}, {"2", "1", "won", "old"}, {"3", "2", "1", "won"}, {"4", "3", "1", "won"},
+		{"1", "1", "won", "old"}, {"2", "1", "1", "won"}, {"3", "1", "2", "won"}, {"4", "1", "3", "won"},
 	} {
 		own = own.With(rec, givenBack(rec, own, baseData(), Stamp{Nonce: want[0]}))
 		if own.Nonces != want {

@@ -101,12 +101,12 @@ func TestReassert(t *testing.T) {
 			t.Errorf("history %+v", got.History[:3])
 		}
 	}
-	// Attempts are remembered for one record, the newest four.
+	// Attempts are remembered for one record: the first, which a cache may hide, and the newest three.
 	o := Own{}
 	for _, n := range []string{"1", "2", "3", "4", "5"} {
 		o = o.With(arbiter.Record{}, arbiter.Record{ID: "rec", Generation: 4, ClaimNonce: n})
 	}
-	for n, want := range map[string]bool{"": false, "1": false, "2": true, "5": true} {
+	for n, want := range map[string]bool{"": false, "1": true, "2": false, "3": true, "4": true, "5": true} {
 		if o.hasNonce(n) != want {
 			t.Errorf("made(%q) = %v", n, !want)
 		}

@@ -1,6 +1,10 @@
 package failover
 
-import "twok/arbiter"
+import (
+	"cmp"
+
+	"twok/arbiter"
+)
 
 // Params are the agent's settings. All durations count ticks.
 type Params struct {
@@ -116,8 +120,8 @@ func (s RecordStatus) Reason() Reason {
 type Own struct {
 	RecordID   string
 	Generation uint64
-	// Nonces are those of this member's latest claims, newest first. There are several, because an
-	// attempt may have failed, and the record then still shows an earlier one (P1).
+	// Nonces are those of this member's claims that the record may show (P1): the newest attempt, the
+	// first at this generation, and two earlier ones, among them the one that was last read.
 	Nonces [4]string
 	// End and Fork are the log end and the fork of the newest claim.
 	End, Fork arbiter.Position
@@ -132,24 +136,21 @@ type Own struct {
 func (o Own) With(rec, claim arbiter.Record) Own {
 	next := Own{RecordID: claim.ID, Generation: claim.Generation, End: claim.ClaimEnd,
 		Fork: claim.Fork}
-	switch {
+	switch nonce := claim.ClaimNonce; {
 	case o.RecordID != claim.ID:
-	case o.Nonces[0] == claim.ClaimNonce: // the same claim is sent again (P1)
+		next.Nonces[0] = nonce
+	case o.Nonces[0] == nonce: // the same claim is sent again (P1)
 		next.Nonces = o.Nonces
-	case rec.ClaimNonce != "" && o.Nonces[3] == rec.ClaimNonce:
-		// Three attempts have not shown. The record has the claim before them, or a cache hides
-		// the first.
-		next.Nonces = o.Nonces
-		next.Nonces[1] = o.Nonces[0]
+	case o.Generation == claim.Generation: // a cache may hide the first attempt for a long time
+		next.Nonces = [4]string{nonce, cmp.Or(o.Nonces[1], o.Nonces[0]), o.Nonces[0], o.Nonces[2]}
 	default:
-		copy(next.Nonces[1:], o.Nonces[:])
+		next.Nonces = [4]string{nonce, nonce, o.Nonces[0], o.Nonces[1]}
 	}
-	next.Nonces[0] = claim.ClaimNonce
+	if o.isIn(&rec) && !next.isIn(&rec) {
+		next.Nonces[3] = rec.ClaimNonce
+	}
 	switch {
 	case claim.WholeGeneration != 0: // an attempt to give rec's claim back, which may fail (P21)
-		if !next.hasNonce(rec.ClaimNonce) {
-			next.Nonces[len(next.Nonces)-1] = rec.ClaimNonce // the next attempt has to know it
-		}
 		next.End = o.End
 		next.Fork = o.Fork
 		next.Mark = o.Mark
