@@ -142,7 +142,7 @@ func TestGivenBackRecord(t *testing.T) {
 		r.Reason = "given back: etcd did not start"
 	}))
 	same(t, "the memory", own.With(won, back), edited(own, func(o *Own) {
-		o.Generation, o.Nonces = back.Generation, [4]string{"back", "won"}
+		o.Generation, o.Nonces = back.Generation, [4]string{"back", "back", "won"}
 	}))
 	whole.WholeGeneration = 0
 	same(t, "the mark without a whole note", Own{}.With(whole, won).Mark, 0)
