@@ -57,6 +57,8 @@ type database struct {
 	revisions int
 	// newest is the highest main revision in the key bucket.
 	newest int64
+	// appliedLater is the applied index after the log was read beside a running etcd, or zero.
+	appliedLater uint64
 }
 
 // appliedToken is the newest revision of pairtoken.Key.

@@ -154,7 +154,7 @@ func checkConsistency(sum walsurgery.Summary, db database) (failover.Reason, err
 	case db.applied > sum.Last.Index:
 		return inconsistent("the database has applied index %d, the log ends at %d",
 			db.applied, sum.Last.Index)
-	case sum.Snapshot.Index > db.applied:
+	case sum.Snapshot.Index > max(db.applied, db.appliedLater):
 		return inconsistent("the WAL has a snapshot at index %d, the database has applied %d",
 			sum.Snapshot.Index, db.applied)
 	case sum.Commit > sum.Last.Index:

@@ -17,7 +17,10 @@ import (
 var ErrBehind = errors.New("the database file does not have the pair token yet")
 
 // Serving is the database of an etcd that takes writes, as of one of its transactions.
-type Serving struct{ db database }
+type Serving struct {
+	db      database
+	dataDir string
+}
 
 // ReadServing reads beside an etcd that takes writes. A search for the token would outlast a
 // transaction there, so the caller passes the key as that etcd has shown it.
@@ -35,7 +38,7 @@ func ReadServing(dataDir string, token *mvccpb.KeyValue) (Serving, error) {
 	}
 	db.token = appliedToken{found: true, value: token.Value, lease: token.Lease,
 		main: token.ModRevision}
-	return Serving{db}, nil
+	return Serving{db, dataDir}, nil
 }
 
 // Data is ReadRunning's result for this database. log comes from a later walsurgery.Inspect.
@@ -43,10 +46,19 @@ func ReadServing(dataDir string, token *mvccpb.KeyValue) (Serving, error) {
 // While etcd has a leader, hardly any entry is not applied, but a claim will meet the kinds of
 // entries that came before. So a recent applied request that is not understood sets Tail.Bad too.
 func (s Serving) Data(log *walsurgery.Log, termAt uint64, site ...string) (failover.Data, error) {
+	// A busy etcd may take a snapshot during each read of a large WAL.
+	if log.Summary().Snapshot.Index > s.db.applied {
+		now, err := stored(s.dataDir, (*database).readMembership)
+		if err != nil {
+			return failover.Data{Problem: failover.DatabaseUnreadable}, err
+		}
+		s.db.appliedLater = now.applied
+	}
 	d, err := dataOf(s.db, log, termAt, site)
 	if d.Problem != failover.None {
 		return d, err
 	}
+	d.Snap = min(d.Snap, d.Applied)
 	problem, recentErr := checkRecent(log, d.Applied)
 	d.Problem = problem
 	d.Tail.Bad = d.Tail.Bad || recentErr != nil
