@@ -196,12 +196,12 @@ func (ins *Inspector) rehearse(ctx context.Context, rec *arbiter.Record,
 		return failover.Data{}, failover.DataUnchecked, wrapKey(err)
 	}
 	db, err := member.ReadServing(ins.cfg().DataDir, get.Kvs[0])
-	if errors.Is(err, member.ErrBehind) || errors.Is(err, member.ErrBusy) {
-		return failover.Data{}, failover.DataUnchecked, err
-	}
 	d := failover.Data{Problem: failover.DatabaseUnreadable}
 	if err == nil {
 		d, err = ins.dataBeside(db, rec.Confirmed.Index)
+	}
+	if errors.Is(err, member.ErrBehind) || errors.Is(err, member.ErrBusy) {
+		return failover.Data{}, failover.DataUnchecked, err
 	}
 	return d, failover.Rehearse(*rec, d, o), err
 }
