@@ -40,7 +40,9 @@ func TestFormerArbiter(t *testing.T) {
 	p.b.Says("twok status", 1, "the record is retired")
 	p.b.Says(joinOld, 1, "the pair has moved away from this arbiter")
 	p.must(p.net.Set())
-	p.until(p.b, "has rejoined", func(st agent.Status) bool { return st.Phase().InPair() })
+	p.until(p.b, "waits as a learner", func(st agent.Status) bool {
+		return st.Role == "catching-up" && st.Reason == "record-elsewhere"
+	})
 	p.b.Says(joinNew, 0)
 	p.armed()
 
