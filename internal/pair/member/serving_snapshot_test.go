@@ -16,7 +16,11 @@ import (
 
 func TestSnapshotBetweenTheReadsOfDatabaseAndLog(t *testing.T) {
 	t.Parallel()
-	n := lab.NewNode(t, "3.6", "--snapshot-count", "5")
+	lab.EachVersion(t, snapshotBetweenTheReads)
+}
+
+func snapshotBetweenTheReads(t *testing.T, minor string) {
+	n := lab.NewNode(t, minor, "--snapshot-count", "5")
 	n.Start()
 	n.Serving()
 	n.Kill()
