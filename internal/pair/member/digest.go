@@ -42,6 +42,7 @@ func DigestAt(ctx context.Context, dataDir string, revision int64) (Digest, erro
 	}
 	defer d.Close()
 	sum := digester{Digest: Digest{CompactRevision: compacted}, upTo: revision}
+	buffer := make([]byte, 0, readAheadBytes)
 	for !sum.complete {
 		if err := ctx.Err(); err != nil {
 			return Digest{}, err
@@ -54,6 +55,7 @@ func DigestAt(ctx context.Context, dataDir string, revision int64) (Digest, erro
 			if err != nil {
 				return err
 			}
+			d.t.r = &readAhead{file: d.f, ahead: buffer}
 			return next.addChunk(d.t)
 		})
 		if err != nil {

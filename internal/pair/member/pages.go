@@ -77,7 +77,10 @@ func (g *region) at(off, n int64) ([]byte, error) {
 	return b, nil
 }
 
-func (t *tree) page(id uint64) (*region, error) {
+func (t *tree) page(id uint64) (*region, error) { return t.pageInto(make([]byte, t.pageSize), id) }
+
+// pageInto reads a page into first, which has the size of one.
+func (t *tree) pageInto(first []byte, id uint64) (*region, error) {
 	if id < 2 || id >= t.pages {
 		return nil, fmt.Errorf("page %d of %d", id, t.pages)
 	}
@@ -85,12 +88,10 @@ func (t *tree) page(id uint64) (*region, error) {
 		return nil, errors.New("more pages referenced than exist: the references form a cycle")
 	}
 	t.visitsLeft--
-	g := &region{r: t.r, off: int64(id) * t.pageSize, len: t.pageSize}
-	first, err := g.at(0, t.pageSize)
-	if err != nil {
+	g := &region{r: t.r, off: int64(id) * t.pageSize, len: t.pageSize, first: first}
+	if _, err := t.r.ReadAt(first, g.off); err != nil {
 		return nil, fmt.Errorf("page %d: %w", id, err)
 	}
-	g.first = first
 	if own := binary.NativeEndian.Uint64(first); own != id {
 		return nil, fmt.Errorf("page %d contains the ID %d", id, own)
 	}
@@ -194,7 +195,8 @@ func (t *tree) walk(g *region, back bool, depth int,
 	return false, nil
 }
 
-// walkAfter is walk for the elements whose keys are greater than after.
+// walkAfter is walk for the elements whose keys are greater than after. Their values too belong to
+// the visitor only during its call: the pages of a branch share one buffer.
 func (t *tree) walkAfter(g *region, after []byte, depth int,
 	visit func(Element) (stop bool, err error)) (stop bool, err error) {
 	if g.leaf || depth > maxDepth {
@@ -205,6 +207,7 @@ func (t *tree) walkAfter(g *region, after []byte, depth int,
 			return visit(e)
 		})
 	}
+	buffer := make([]byte, t.pageSize)
 	for i := range g.count {
 		if i+1 < g.count {
 			next, _, err := g.branchElement(i + 1)
@@ -219,7 +222,7 @@ func (t *tree) walkAfter(g *region, after []byte, depth int,
 		if err != nil {
 			return false, err
 		}
-		child, err := t.page(id)
+		child, err := t.pageInto(buffer, id)
 		if err != nil {
 			return false, err
 		}
