@@ -38,6 +38,7 @@ GATE :=
 NIGHTLY :=
 RELEASE :=
 REUSE := true
+VERDICTS :=
 
 # The packages of the product that start goroutines.
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
@@ -96,7 +97,7 @@ dist: ## a release in dist/: archives, .deb, .rpm, image, manifests, chart, SBOM
 	@go run ./build/dist --out dist --registry '$(REGISTRY)'
 
 .PHONY: publish
-publish: ## make dist, and a draft release with its files on GitHub; needs gh: make publish TAG=v0.4.0
+publish: ## make dist, and a draft release with its files on GitHub; needs gh: make publish TAG=v0.5.0
 	@build/publish.sh "$${TAG:-}"
 
 tools: ## build the pinned etcd releases, the other tools of the tests and the linter
@@ -138,7 +139,7 @@ nightly: bin/steps ## the stories, the fault harness, mutants, fuzzing and cgrou
 	@exec bin/steps -reuse=$(REUSE) nightly $(NIGHTLY)
 
 check-all: bin/steps ## all that a release needs, as root; the same command continues an interrupted run
-	@exec bin/steps -reuse=$(REUSE) check-all $(RELEASE)
+	@exec bin/steps -reuse=$(REUSE) -verdicts='$(VERDICTS)' check-all $(RELEASE)
 
 gate-new-home: ## the gate as on a new machine, with no tool and no package built before; as root
 	@exec .ci/run --cold

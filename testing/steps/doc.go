@@ -9,7 +9,8 @@
 //
 // Each attempt leaves STEP/HASH/TIME.log and TIME.json in the directory "steps" of the tool cache.
 // HASH covers the step's commands, the files that it reads, the tests' variables, Go and the
-// kernel.
+// kernel. With VERDICTS=FILE, make check-all also keeps the last verdict of each step in that file,
+// and takes it for an attempt on this machine.
 //
 // # Invariants
 //

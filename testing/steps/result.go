@@ -32,7 +32,7 @@ type result struct {
 	Began   time.Time     `json:"began"`
 	Took    time.Duration `json:"took_ns"`
 	CPU     time.Duration `json:"cpu_ns"`
-	Log     string        `json:"log"` // empty if the step was not begun
+	Log     string        `json:"log,omitempty"` // empty if the step was not begun on this machine
 
 	reused   bool
 	failures int // of earlier attempts with the same inputs
@@ -41,7 +41,7 @@ type result struct {
 // String is the step's line in the summary.
 func (r result) String() string {
 	line := fmt.Sprintf("%-11s %-24s", r.Verdict, r.Step)
-	if r.Log == "" {
+	if r.Began.IsZero() {
 		return line + " " + r.Cause
 	}
 	origin := "ran"

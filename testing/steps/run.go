@@ -16,8 +16,11 @@ import (
 type Runner struct {
 	Checkout string
 	Store    string // the directory of logs and verdicts
+	Verdicts string // a file that has the verdicts too, for another machine; empty: none
 	Reuse    bool
 	Out      io.Writer
+
+	verdicts *verdictsFile
 }
 
 // ErrNotPassed is the error of a run whose summary shows a step that has not passed.
@@ -28,6 +31,10 @@ func (r Runner) Run(ctx context.Context, title string, steps []Step) error {
 	began := time.Now()
 	commit, err := describeCommit(ctx, r.Checkout)
 	if err := errors.Join(err, removeOldResults(r.Store, began)); err != nil {
+		return err
+	}
+	r.verdicts, err = openVerdicts(r.Verdicts)
+	if err != nil {
 		return err
 	}
 	for _, s := range steps { // now, and not hours into the run
@@ -79,10 +86,11 @@ func (r Runner) reuseOrAttempt(ctx context.Context, s Step, out io.Writer) (resu
 	if err != nil {
 		return result{}, err
 	}
+	last, failures = r.verdicts.later(s.Name(), inputs, last, failures)
 	if r.Reuse && last.Verdict == passed {
 		last.reused = true
 		last.failures = failures
-		return last, nil
+		return last, r.verdicts.keep(inputs, last)
 	}
 	if unmet := s.unmetNeeds(); unmet != "" {
 		return result{Step: s.Name(), Verdict: leftOut, Cause: unmet}, nil
@@ -101,7 +109,7 @@ func (r Runner) reuseOrAttempt(ctx context.Context, s Step, out io.Writer) (resu
 		res.Verdict = outdated
 		res.Cause = "it has passed, but its files have changed meanwhile"
 	}
-	return res, res.save()
+	return res, errors.Join(res.save(), r.verdicts.keep(inputs, res))
 }
 
 func summarize(out io.Writer, results []result) error {

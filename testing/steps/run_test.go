@@ -151,6 +151,39 @@ func TestFailureIsKept(t *testing.T) {
 	p.expect(t.Context(), steps, "flaky", ErrNotPassed) // the earlier pass no longer counts
 }
 
+func TestAnotherMachineResumes(t *testing.T) {
+	p := newProject(t)
+	p.Verdicts = filepath.Join(t.TempDir(), "verdicts.json")
+	steps := Select(nil, Gate, []string{"flaky", "a"})
+	p.expect(t.Context(), steps, "flaky a", ErrNotPassed)
+	p.write("ignored", "")
+	p.Store = t.TempDir()
+	p.expect(t.Context(), steps, "flaky", nil)
+	passedHere := p.Store
+	p.Store = t.TempDir()
+	p.write(releaseVerdicts, "{}")
+	p.expect(t.Context(), steps, "", nil)
+	p.says(`ok +flaky .* reused from .*; earlier failures with the same inputs: 1\n`)
+
+	p.must(os.Remove(filepath.Join(p.Checkout, "ignored")))
+	p.Reuse = false
+	p.expect(t.Context(), steps, "flaky a", ErrNotPassed)
+	p.Reuse = true
+	p.Store = passedHere
+	p.expect(t.Context(), steps, "flaky", ErrNotPassed) // the other machine's failure is later
+	p.write("main.go", "new")
+	p.expect(t.Context(), steps, "flaky a", ErrNotPassed)
+}
+
+func TestAnotherFileIsNotReplacedByVerdicts(t *testing.T) {
+	p := newProject(t)
+	p.Verdicts = filepath.Join(p.Checkout, "Makefile")
+	err := p.Runner.Run(t.Context(), "", Select(nil, Gate, []string{"a"}))
+	if err == nil || !strings.Contains(err.Error(), "Makefile is not a file of verdicts") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestWhatIsNoPass(t *testing.T) {
 	for want, step := range map[string]Step{
 		"LEFT OUT .*no compiler":     {Target: "partial"},

@@ -15,7 +15,7 @@ import (
 	"twok/testing/steps"
 )
 
-const usage = `usage: steps [-reuse=false] [TIER [STEP ...]]
+const usage = `usage: steps [-reuse=false] [-verdicts FILE] [TIER [STEP ...]]
 
 Runs the steps of a tier, or only the named ones. Without a tier it lists all steps.
 
@@ -25,6 +25,7 @@ example: bin/steps nightly fuzz rules
 
 func main() {
 	reuse := flag.Bool("reuse", true, "skip a step that has passed with the same inputs")
+	verdicts := flag.String("verdicts", "", "also read and keep the verdicts in this `file`")
 	flag.Usage = func() {
 		fmt.Fprint(flag.CommandLine.Output(), usage)
 		flag.PrintDefaults()
@@ -34,7 +35,7 @@ func main() {
 	if flag.NArg() == 0 {
 		err = printList()
 	} else {
-		err = run(flag.Arg(0), flag.Args()[1:], *reuse)
+		err = run(flag.Arg(0), flag.Args()[1:], *reuse, *verdicts)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "error:", err)
@@ -51,7 +52,7 @@ func printList() error {
 	return w.Flush()
 }
 
-func run(tier string, names []string, reuse bool) error {
+func run(tier string, names []string, reuse bool, verdicts string) error {
 	ctx, stop := signal.NotifyContext(context.Background(),
 		os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE)
 	defer stop()
@@ -78,6 +79,7 @@ func run(tier string, names []string, reuse bool) error {
 	if len(names) > 0 {
 		title = "selected steps, not the whole of " + title + ","
 	}
-	runner := steps.Runner{Checkout: checkout, Store: store, Reuse: reuse, Out: os.Stdout}
+	runner := steps.Runner{Checkout: checkout, Store: store, Verdicts: verdicts, Reuse: reuse,
+		Out: os.Stdout}
 	return runner.Run(ctx, title, selected)
 }
