@@ -22,8 +22,8 @@ type Scope int
 const (
 	// Everything is each file that git does not ignore.
 	Everything Scope = iota
-	// Product leaves out the tests of packages that the step's commands do not name, and the files
-	// for contributors. The manual counts, because tests run its commands as printed.
+	// Product leaves out the tests of packages that the step's commands do not name, the models,
+	// and the files for contributors. The manual counts, because tests run its commands as printed.
 	Product
 	// Models is for a step that never runs twok: modelPackages, and what those import.
 	Models
@@ -32,6 +32,7 @@ const (
 var (
 	forContributors = regexp.MustCompile(`^(\.github/|\.ci/|testing/steps/|Makefile$|` +
 		`(CHANGELOG|CONTRIBUTING|SECURITY|docs/(testing|running-tests|architecture))\.md$)`)
+	onlyForModels = regexp.MustCompile(`^(testing/model|internal/pair/failover/testdata)/`)
 	modelPackages = []string{"./internal/pair/failover", "./testing/model/...", "./walsurgery",
 		"./arbiter", "./testing/tools/surgeon"}
 	besideModels = regexp.MustCompile(`^(go\.(mod|sum)$|testing/tools/|docs/design/)`)
@@ -45,7 +46,7 @@ func (s Scope) reads(ctx context.Context, checkout, recipe string) (func(string)
 			if strings.HasSuffix(file, "_test.go") {
 				return NamesPackage(recipe, path.Dir(file))
 			}
-			return !forContributors.MatchString(file)
+			return !forContributors.MatchString(file) && !onlyForModels.MatchString(file)
 		}, nil
 	case Models:
 		args := append([]string{"list", "-e", "-deps", "-test"}, modelPackages...)

@@ -89,7 +89,8 @@ func TestOnlyChangedInputsRunAStepAgain(t *testing.T) {
 	p.expect(t.Context(), steps, "", nil)
 	p.says(`ok +a .* reused from .* at [0-9a-f]{7}\n.*\n0 ran, 2 reused`)
 	for file, want := range map[string]string{"ignored": "", "main.go": "a b", "docs/proxy.md": "a b",
-		"a/a_test.go": "a b", "b/b_test.go": "b", "docs/testing.md": "b"} {
+		"a/a_test.go": "a b", "b/b_test.go": "b", "docs/testing.md": "b",
+		"testing/model/mutants/survivors.txt": "b"} {
 		p.write(file, "new")
 		p.expect(t.Context(), steps, want, nil)
 	}
@@ -99,6 +100,30 @@ func TestOnlyChangedInputsRunAStepAgain(t *testing.T) {
 	p.expect(t.Context(), steps, "a b", nil)
 	p.Reuse = false
 	p.expect(t.Context(), steps, "a b", nil)
+}
+
+func TestProductStepsImportNoModel(t *testing.T) {
+	const template = `{{range .Deps}}{{if eq (printf "%.19s" .) "twok/testing/model/"}}` +
+		`{{println $.ImportPath}}{{end}}{{end}}`
+	importers, err := output(t.Context(), "../..", "go", "list", "-test", "-f", template, "./...")
+	if err != nil || importers == "" {
+		t.Fatalf("no package imports a model: %v", err)
+	}
+	for _, s := range Divide(List) {
+		if s.Reads != Product {
+			continue
+		}
+		recipe, err := s.Recipe(t.Context(), "../..")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range strings.Fields(importers) {
+			dir := strings.TrimSuffix(strings.TrimPrefix(name, "twok/"), ".test")
+			if NamesPackage(recipe, dir) {
+				t.Fatalf("%s runs %s, which imports a model", s.Name(), dir)
+			}
+		}
+	}
 }
 
 func TestModelsReadWhatTheyImport(t *testing.T) {
