@@ -160,3 +160,20 @@ func TestNoPromotionByAFormerRecord(t *testing.T) {
 	same(t, "the next action", next.SiteAction, ListMembers)
 	same(t, "the wait", next.JoinWait, s.P.MinRun/4)
 }
+
+// Every token differs from a record that an agent has not read, which does not show a move.
+func TestNoMoveIsReportedWithoutTheRecord(t *testing.T) {
+	s := representative(CatchingUp)
+	token := Token{Present: true, RecordID: s.Rec.ID, Generation: s.Rec.Generation}
+	s.Rec = arbiter.Record{}
+	s.RecStatus = Unread
+	compared := Event{Kind: Compared, Outcome: Failed, Token: token}
+	s, _ = Step(s, Event{Kind: Tick, Obs: s.Obs})
+	s, _ = Step(s, compared)
+	same(t, "a move before the first read", s.Why == RecordElsewhere, false)
+	s, _ = Step(s, Event{Kind: RecordRead, Outcome: Done, Status: Unavailable})
+	s, _ = Step(s, Event{Kind: Tick, Obs: s.Obs})
+	same(t, "without a wait", s.SiteAction, Compare)
+	s, _ = Step(s, compared)
+	same(t, "after a failed read", s.Why, RecordUnavailable)
+}

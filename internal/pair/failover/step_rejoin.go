@@ -444,8 +444,9 @@ func (m *machine) onCompared() {
 		return
 	}
 	switch why := m.whyNotPromoted(); {
+	case m.e.Token.Present && s.RecStatus == Unread: // the next tick compares again
 	case m.e.Token.IsElsewhere(s.Rec.ID): // the survivor would never read this learner's note (P34)
-		s.Why = RecordElsewhere
+		s.Why = cmp.Or(s.RecStatus.Reason(), RecordElsewhere)
 		s.JoinWait = s.P.MinRun / 4
 		m.pollList()
 	case m.e.Outcome != Done:
