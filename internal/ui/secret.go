@@ -21,6 +21,8 @@ func IsTerminal(stdin io.Reader) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
+const pastePrompt = "Paste the %s, which is not shown: "
+
 // AskSecret reads what a person pastes, which a terminal does not show. From anything else it reads
 // to the end. The text is decoded as that of a file is.
 func AskSecret(ctx context.Context, stdin io.Reader, stderr io.Writer, name string,
@@ -34,7 +36,7 @@ func AskSecret(ctx context.Context, stdin io.Reader, stderr io.Writer, name stri
 			return "", hideErr
 		}
 		defer func() { err = errors.Join(err, restore()) }()
-		fmt.Fprintf(stderr, "Paste the %s, which is not shown: ", name)
+		fmt.Fprintf(stderr, pastePrompt, name)
 		defer fmt.Fprintln(stderr)
 		read = func() ([]byte, error) { return readPaste(f, stderr, name, isWhole) }
 	}
@@ -58,22 +60,28 @@ func AskSecret(ctx context.Context, stdin io.Reader, stderr io.Writer, name stri
 
 // readPaste reads lines until the secret is whole, because a terminal or a mail program may have
 // wrapped it. An empty line after its beginning gives up, unless it is a part of the paste.
+// Nobody sees what is missing, so the whole secret may follow a part of it.
 func readPaste(tty *os.File, stderr io.Writer, name string,
 	isWhole func(string) bool) (text []byte, err error) {
 	lines := bufio.NewReader(tty) // a terminal gives it one line at a time
-	for askedAgain := false; ; {
+	var lastPaste int             // where that begins in text
+	for {
 		line, err := lines.ReadBytes('\n')
 		text = append(text, line...)
 		sofar := textfile.Decode(text)
 		switch {
 		case err != nil || isWhole(sofar):
 			return text, err
-		case len(textfile.Entries(sofar)) == 0 || hasNextLine(tty):
-		case askedAgain && len(bytes.TrimSpace(line)) == 0:
+		case isWhole(textfile.Decode(text[lastPaste:])):
+			return text[lastPaste:], nil
+		case hasNextLine(tty):
+		case len(textfile.Entries(sofar)) == 0:
+			fmt.Fprintf(stderr, "\n"+pastePrompt, name)
+		case lastPaste > 0 && len(bytes.TrimSpace(line)) == 0:
 			return text, nil
 		default:
-			askedAgain = true
-			fmt.Fprintf(stderr, "\nThe %s is not complete. Paste the rest, if any, and press Enter: ", name)
+			lastPaste = len(text)
+			fmt.Fprintf(stderr, "\nThe %s is not complete. Paste all of it, or the rest: ", name)
 		}
 	}
 }
@@ -93,6 +101,7 @@ func hideInput(fd int) (restore func() error, err error) {
 	}
 	hidden := *shown
 	hidden.Lflag &^= unix.ECHO
+	hidden.Cc[unix.VSUSP] = 0 // no Ctrl-Z, after which the shell would turn the echo on again
 	// TCSETSF drops the rest of a paste with several lines, which would reach the shell's history.
 	restore = func() error { return unix.IoctlSetTermios(fd, unix.TCSETSF, shown) }
 	return restore, unix.IoctlSetTermios(fd, unix.TCSETS, &hidden)
