@@ -29,9 +29,13 @@ const (
 	Models
 )
 
+// runsReadme is the package whose tests run the commands of README.md.
+const runsReadme = "testing/e2e/install"
+
 var (
 	forContributors = regexp.MustCompile(`^(\.github/|\.ci/|testing/steps/|Makefile$|` +
-		`(CHANGELOG|CONTRIBUTING|SECURITY|docs/(testing|running-tests|architecture))\.md$)`)
+		`(CHANGELOG|CONTRIBUTING|SECURITY|docs/(testing|running-tests|architecture))\.md$|` +
+		`docs/downtime\.svg$)`)
 	onlyForModels = regexp.MustCompile(`^(testing/model|internal/pair/failover/testdata)/`)
 	modelPackages = []string{"./internal/pair/failover", "./testing/model/...", "./walsurgery",
 		"./arbiter", "./testing/tools/surgeon"}
@@ -45,6 +49,9 @@ func (s Scope) reads(ctx context.Context, checkout, recipe string) (func(string)
 		return func(file string) bool {
 			if strings.HasSuffix(file, "_test.go") {
 				return NamesPackage(recipe, path.Dir(file))
+			}
+			if file == "README.md" { // it quotes figures that these steps measure
+				return NamesPackage(recipe, runsReadme)
 			}
 			return !forContributors.MatchString(file) && !onlyForModels.MatchString(file)
 		}, nil

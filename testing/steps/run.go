@@ -33,7 +33,7 @@ func (r Runner) Run(ctx context.Context, title string, steps []Step) error {
 	if err := errors.Join(err, removeOldResults(r.Store, began)); err != nil {
 		return err
 	}
-	r.verdicts, err = openVerdicts(r.Verdicts)
+	r.verdicts, err = openVerdicts(r.Verdicts, r.Checkout)
 	if err != nil {
 		return err
 	}

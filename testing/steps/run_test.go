@@ -90,7 +90,7 @@ func TestOnlyChangedInputsRunAStepAgain(t *testing.T) {
 	p.says(`ok +a .* reused from .* at [0-9a-f]{7}\n.*\n0 ran, 2 reused`)
 	for file, want := range map[string]string{"ignored": "", "main.go": "a b", "docs/proxy.md": "a b",
 		"a/a_test.go": "a b", "b/b_test.go": "b", "docs/testing.md": "b",
-		"testing/model/mutants/survivors.txt": "b"} {
+		"testing/model/mutants/survivors.txt": "b", "README.md": "b"} {
 		p.write(file, "new")
 		p.expect(t.Context(), steps, want, nil)
 	}
@@ -200,12 +200,17 @@ func TestAnotherMachineResumes(t *testing.T) {
 	p.expect(t.Context(), steps, "flaky a", ErrNotPassed)
 }
 
-func TestAnotherFileIsNotReplacedByVerdicts(t *testing.T) {
+func TestWhatIsNoFileForVerdicts(t *testing.T) {
 	p := newProject(t)
-	p.Verdicts = filepath.Join(p.Checkout, "Makefile")
-	err := p.Runner.Run(t.Context(), "", Select(nil, Gate, []string{"a"}))
-	if err == nil || !strings.Contains(err.Error(), "Makefile is not a file of verdicts") {
-		t.Errorf("got %v", err)
+	for file, want := range map[string]string{
+		filepath.Join(newProject(t).Checkout, "Makefile"): "Makefile is not a file of verdicts",
+		filepath.Join(p.Checkout, "verdicts.json"):        "name a file outside it",
+	} {
+		p.Verdicts = file
+		err := p.Runner.Run(t.Context(), "", Select(nil, Gate, []string{"a"}))
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", file, err, want)
+		}
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"strings"
 	"sync"
 )
 
@@ -27,10 +29,18 @@ type keptResult struct {
 	EarlierFailures int    `json:"earlier_failures"`
 }
 
-func openVerdicts(path string) (*verdictsFile, error) {
+func openVerdicts(path, checkout string) (*verdictsFile, error) {
 	f := &verdictsFile{path: path, steps: map[string]keptResult{}}
 	if path == "" {
 		return f, nil
+	}
+	full, err := filepath.Abs(path)
+	if err != nil {
+		return nil, err
+	}
+	if strings.HasPrefix(full, checkout+"/") {
+		return nil, fmt.Errorf("writing %s would change the checkout that is tested; "+
+			"name a file outside it", path)
 	}
 	data, err := os.ReadFile(path)
 	switch {
