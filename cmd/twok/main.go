@@ -149,12 +149,18 @@ func interruptible(action cli.ActionFunc) cli.ActionFunc {
 		context.AfterFunc(signals, stop)
 		ctx.Context = signals
 		err := action(ctx)
-		canceled := errors.Is(err, context.Canceled) || errors.Is(err, context.Cause(signals))
-		if signals.Err() != nil && canceled {
-			return ui.WithCode(errors.New("interrupted"), ui.ExitInterrupted)
+		if wasInterrupted(signals, err) {
+			return errInterrupted
 		}
 		return err
 	}
+}
+
+var errInterrupted = ui.WithCode(errors.New("interrupted"), ui.ExitInterrupted)
+
+// wasInterrupted says whether err comes from the end of ctx.
+func wasInterrupted(ctx context.Context, err error) bool {
+	return ctx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, context.Cause(ctx)))
 }
 
 // groupAction runs for a command that only has commands below it.

@@ -190,6 +190,8 @@ func (o *growOptions) run(c *cli.Context) error {
 	result, err := o.do(c)
 	lines := append([]string{result.State}, result.Next...)
 	switch {
+	case wasInterrupted(c.Context, err):
+		return ui.Hint(errInterrupted, "run the same command again to continue")
 	case err != nil:
 		return err
 	case o.print:

@@ -121,10 +121,10 @@ func arbiterService() serviceKind {
 		},
 		example: "--host arbiter.example",
 		about: `
-Unless you provide your own, the command generates a CA, a certificate and a token, and prints a
-join token for the two members. For a new --host, it issues a new certificate from the same CA,
-so the members need no change. Run the command again to renew the certificate and the CA, within
-90 days of their expiry or after it.
+Unless you provide your own, the command generates a CA, a certificate and a bearer token, and
+prints a join token for the two members. For a new --host, it issues a new certificate from the same
+CA, so the members need no change. Run the command again to renew the certificate and the CA,
+within 90 days of their expiry or after it.
 `,
 		declare: func(o *installOptions) {
 			o.notStored = append(o.notStored, setting.StrictList(&o.Hosts, "host",

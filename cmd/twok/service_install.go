@@ -28,8 +28,8 @@ Runs the service's checks, writes its settings to %s, starts
 
 The command is safe to run again. Settings that you omit keep their values, and an empty value
 removes a setting. The service is restarted only if its settings, its unit or the binary changed.
-Tokens, passwords, and files in a home or temporary directory are copied to %s.
-Secrets are written with mode 0600.
+Bearer tokens, passwords, and files in a home or temporary directory are copied to %s.
+Secrets are written with the file mode 0600.
 %s
 Exit codes:
 0   the service is ready

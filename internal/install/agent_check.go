@@ -127,6 +127,8 @@ func evaluateAgent(st agent.Status, healthy bool, unsureFor time.Duration) (stri
 		return "the probe of the arbiter's store", false
 	case why == failover.None && st.Phase().Rejoins():
 		return "the learner to catch up", false
+	case why == failover.None && st.WaitingFor == st.Reason:
+		return "the agent to be armed", false
 	case st.WaitingFor == st.Reason || st.Stuck.Is():
 		return fmt.Sprintf("%s to clear: %s", st.Reason, st.Remedy), false
 	}

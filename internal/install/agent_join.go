@@ -23,7 +23,8 @@ func (in *installation) join(ctx context.Context) error {
 		"arbiter-ca-file", "arbiter-token-file", "arbiter-user", "arbiter-password-file",
 	} {
 		if in.isGiven(flag) && in.get(flag) != "" {
-			return ui.UsageError("a join token already contains the arbiter's CA and token: omit --%s", flag)
+			return ui.UsageError(
+				"a join token already contains the arbiter's CA and bearer token: omit --%s", flag)
 		}
 		in.Settings.Set(setting.Variable(flag), "")
 	}

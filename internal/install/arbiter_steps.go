@@ -39,6 +39,7 @@ func (in *installation) sayMemberSteps(host, port, ca string) error {
 	}
 	in.joinToken = joinToken{url: record, caHash: publicKeyHash(cert), secret: secret}.encode()
 	in.next = append(in.next, "  twok service install agent --join", "",
+		"If you have only one etcd so far, run `twok pair init` on its machine instead.",
 		"On the nodes of a kubeadm cluster, run `twok kubeadm install --join` instead.",
 		"With the compose file, follow docs/docker.md instead. For each additional",
 		"pair, add --arbiter "+record+" with a different name instead of my-pair.",

@@ -54,6 +54,7 @@ func TestEvaluateAgent(t *testing.T) {
 		{agent.Status{Armed: true, Warnings: []string{"locks"}}, false, false, "locks"},
 		{agent.Status{Reason: "record-missing", Role: "following"}, false, true, "the other member"},
 		{agent.Status{Reason: "record-missing", Role: "leading", WaitingFor: "the record"}, false, false, "the record"},
+		{agent.Status{Reason: "none", Role: "leaderless", WaitingFor: "none"}, false, false, "to be armed"},
 		{agent.Status{Reason: "vote-unsure", Role: "leading"}, false, true, "the other member"},
 		{agent.Status{Reason: "mode-observe", Mode: "observe"}, false, true, "mode is observe"},
 	} {

@@ -77,6 +77,9 @@ func (c *cluster) refresh(ctx context.Context) error {
 	auth, authErr := c.AuthStatus(ctx)
 	if err := cmp.Or(tokenErr, err, authErr); err != nil {
 		hint := "check etcd's log"
+		if errors.Is(err, context.DeadlineExceeded) {
+			hint = "check that this is etcd's client URL and not its peer URL, and that etcd has a leader"
+		}
 		if etcdapi.Denied(err) || etcdapi.WrongPassword(err) {
 			hint = "pass --user and --password-file for a user with the root role"
 		}

@@ -245,8 +245,8 @@ var reasonText = [numReasons]text{
 	OnlyCopy: {"alone", "this member has the only copy of the newest writes: bring the other member " +
 		"back, and take a snapshot now (docs/backup.md); if its disk is lost, see " +
 		"docs/tasks/replace-machine.md"},
-	OneMember: {"one-member", "one member, not protected: run `twok pair init` here, and the " +
-		"command that it prints on a second machine; with kubeadm, see docs/tasks/grow-kubeadm.md"},
+	OneMember: {"one-member", "one member, not protected: `twok pair init` here prints the " +
+		"command to run on a second machine; with kubeadm, see docs/tasks/grow-kubeadm.md"},
 	SwapUnknown: {"swap-unknown",
 		"wait: the agent rereads the record until the claim's outcome is known"},
 	RateLimited: {"rate-limited", "wait: etcd was stopped a short while ago"},

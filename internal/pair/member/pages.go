@@ -138,7 +138,7 @@ type Element struct {
 // Head is the value's beginning, up to n bytes of it.
 func (e Element) Head(n int64) ([]byte, error) { return e.g.at(e.valueOff, min(n, e.valueSize)) }
 
-// Value reads the whole value, which belongs to the caller.
+// Value reads the whole value, which belongs to the caller, except in walkAfter.
 func (e Element) Value() ([]byte, error) { return e.g.at(e.valueOff, e.valueSize) }
 
 // leafElement checks that key and value lie in the page.
