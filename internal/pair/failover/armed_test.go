@@ -93,3 +93,13 @@ func TestLearnerBeginsAnew(t *testing.T) {
 	preparing, _ = Step(preparing, Event{Kind: Rewritten, Outcome: Done})
 	same(t, "afterwards", preparing.OldData, SetAside)
 }
+
+func TestRehearseNeedsTheTokenAndThePair(t *testing.T) {
+	shown := obsOf(EtcdHasLeader)
+	ground, _ := Eligible(namedRecord(), baseData(), 0)
+	same(t, "the claim", ground, ByName)
+	same(t, "its rehearsal", Rehearse(namedRecord(), baseData(), &shown), TokenGeneration)
+	three := edited(baseData(), func(d *Data) { d.Confs.Applied.Count = 3 })
+	same(t, "a third voter in the database", Rehearse(baseRecord(), three, &shown), DataUnchecked)
+	same(t, "without terms", Token{Generation: 3, Term: 5, EntryTerm: 6}.WithoutTerms(), Token{Generation: 3})
+}

@@ -57,3 +57,30 @@ func TestDrainInHistory(t *testing.T) {
 		}
 	}
 }
+
+func TestDrainedOnlyWithTheTokenBeforeTheDrain(t *testing.T) {
+	whole := NoteWhole(baseRecord(), idA, idB, 90, Stamp{})
+	out := DrainClaim(Leave(whole, idA, "", Stamp{}), arbiter.Member{ID: idB}, baseData().Last, Stamp{})
+	older := edited(baseData(), func(d *Data) { d.Token.Generation-- })
+	same(t, "an older token", leftByDrain(out, older), false)
+	foreign := edited(baseData(), func(d *Data) { d.Token.RecordID = "other" })
+	same(t, "another record's", leftByDrain(out, foreign), false)
+}
+
+func TestHandOverInHistory(t *testing.T) {
+	newest := func(rec arbiter.Record) arbiter.HistoryEntry { e, _ := asDrain(rec).Newest(); return e }
+	claimed := Claim(baseRecord(), baseData(), "", Stamp{})
+	same(t, "a drain", IsHandOver(newest(claimed)), false)
+	claimed.HandOver = true
+	same(t, "a hand-over", IsHandOver(newest(claimed)), true)
+	same(t, "within a failover", IsDrain(newest(Claim(claimed, baseData(), "", Stamp{}))), false)
+	same(t, "an operator of that name", IsHandOver(arbiter.HistoryEntry{Forced: true, By: byHandOver}), false)
+}
+
+func TestLastFailover(t *testing.T) {
+	var rec arbiter.Record
+	for i, by := range []string{"", "", byDrain, byJoin, byHandOver} {
+		rec.History[i] = arbiter.HistoryEntry{First: uint64(i + 2), Last: uint64(i + 2), Survivor: idA, By: by}
+	}
+	same(t, "the last failover", LastFailover(rec), rec.History[1])
+}

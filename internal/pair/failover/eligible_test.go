@@ -303,3 +303,9 @@ func TestNames(t *testing.T) {
 		check(k.String())
 	}
 }
+
+func TestNoClaimWithCorruptData(t *testing.T) {
+	ground, why := Eligible(baseRecord(), edited(baseData(), func(d *Data) { d.Corrupt = true }), 0)
+	same(t, "the ground", ground, NoGround)
+	same(t, "the reason", why, EtcdAlarm)
+}

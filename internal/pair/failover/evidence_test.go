@@ -131,3 +131,36 @@ func TestNeedsNobody(t *testing.T) {
 	same(t, "only the database has the removal as committed",
 		Survey(Data{Member: idA, Applied: 1}, applied).NeedsNobody, false)
 }
+
+func TestNeedsNobodyDespiteUnappliedChanges(t *testing.T) {
+	for name, c := range map[string]struct {
+		change    ConfChange
+		committed uint64
+		want      bool
+	}{
+		"new URLs":                           {ConfChange{Kind: ChangeUpdate, ID: idA}, 0, true},
+		"the removal of an applied learner":  {ConfChange{Kind: ChangeRemove, ID: idC}, 0, true},
+		"a change that twok cannot classify": {ConfChange{Kind: ChangeUnknown}, 1, false},
+	} {
+		m := Membership{Applied: append(pairOf(idA), ConfMember{ID: idC, Learner: true}),
+			Changes: []PlacedChange{{c.change, 1, 2}}}
+		same(t, name, Survey(Data{Member: idA, Commit: c.committed}, m).NeedsNobody, c.want)
+	}
+}
+
+// Only a learner that has none but former URLs of the site is a leftover for that reason (P28).
+func TestListOfAfterANewAddress(t *testing.T) {
+	for name, c := range map[string]struct {
+		member ConfMember
+		want   List
+	}{
+		"a learner":           {ConfMember{Learner: true, PeerURLs: []string{"old"}}, List{Leftover: idC}},
+		"a voter":             {ConfMember{PeerURLs: []string{"old"}}, List{Self: ListedVoter}},
+		"a learner with both": {ConfMember{Learner: true, PeerURLs: []string{"old", "new"}}, List{Self: ListedLearner}},
+	} {
+		c.member.ID = idC
+		ms := append(pairOf(idB), c.member)
+		c.want.OK, c.want.Voters = true, VotersOf(ms)
+		same(t, name, ListOf(ms, idC, []string{"new"}, "old"), c.want)
+	}
+}

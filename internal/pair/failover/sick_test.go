@@ -152,3 +152,12 @@ func TestStallLeavesTheObservation(t *testing.T) {
 		t.Errorf("%+v has become %+v", o, s.Obs)
 	}
 }
+
+func TestOnlyRemovalsAreRejected(t *testing.T) {
+	d := Survey(Data{Member: idA, Applied: 100}, Membership{Removed: []uint64{idB, idC}})
+	same(t, "what a read leaves", d.Removals(), Removals{idA, 100, 2})
+	d.Past.Newest[0] = Change{Index: 90, ID: idB}
+	same(t, "an addition since", d.since(Removals{idA, 89, 2}).Past, d.Past)
+	d.Problem = WALUnreadable
+	same(t, "what a failed read leaves", d.Removals(), Removals{})
+}

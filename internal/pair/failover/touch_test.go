@@ -125,3 +125,8 @@ func TestFounded(t *testing.T) {
 		}
 	}
 }
+
+func TestEvictionAndRepair(t *testing.T) {
+	same(t, "an eviction touches etcd", Evict.Touches(), true)
+	same(t, "the reply to a repair", RepairRaft.Reply(), RaftRepaired)
+}
