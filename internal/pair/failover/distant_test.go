@@ -100,3 +100,44 @@ func TestClaimBesideAMemberThatWasBackBeforeIsNotCutShort(t *testing.T) {
 		t.Errorf("%s: the calls of a slow claim are ended: %t", s.Phase, s.KeepsPairDown())
 	}
 }
+
+// The calls may keep a healed pair down for a quarter of the time of their retries. A fenced member
+// would stay down without the claim too.
+func TestKeepsPairDownAfterAQuarter(t *testing.T) {
+	s := representative(Deciding)
+	s.Obs.PeerReachable, s.PeerGone = true, true
+	s.P.RetryFor, s.SectionTicks = 40, 10
+	same(t, "at a quarter", s.KeepsPairDown(), false)
+	s.SectionTicks++
+	same(t, "after it", s.KeepsPairDown(), true)
+	s.Fence.Why = Overridden
+	same(t, "a fenced member", s.KeepsPairDown(), false)
+}
+
+// A call to the other member gives way to whatever leads to a claim, or stops or starts etcd (P20).
+func TestWhatIsMoreUrgentThanACall(t *testing.T) {
+	for name, c := range map[string]struct {
+		edit func(s *State)
+		want bool
+	}{
+		"another member list": {func(s *State) { s.Obs.PeerReachable, s.ListAge = true, s.P.ListInterval }, false},
+		"the read of the WAL": {func(s *State) { s.WALCheck, s.NoLeader = DataUnchecked, s.P.ClaimAfter/2 }, true},
+		"a live claim": {func(s *State) {
+			s.P.Live, s.Obs.LiveTested, s.Obs.Voters = true, true, VotersOf(pairOf(idA, idB))
+			s.NoLeader = 10 * s.P.ClaimAfter
+		}, true},
+		"the restart after a partition": {func(s *State) {
+			s.Obs.PeerReachable, s.PeerGone, s.PeerBack = true, true, s.P.RestartAfter
+		}, true},
+		"the start of a new pair": {func(s *State) { s.Obs.Blank, s.Locked, s.RecStatus = true, true, Absent }, true},
+		"the end of a hand-over":  {func(s *State) { s.Obs.HandedOver = true }, true},
+		"a repair of Raft": {func(s *State) {
+			s.Obs.Etcd, s.Obs.Raft = EtcdUnreachable, RaftNextDiffers
+		}, true},
+	} {
+		s := representative(Leaderless)
+		s.SiteAction = ListMembers
+		c.edit(&s)
+		same(t, name, s.SiteBlocks(tickOf(s.Obs)), c.want)
+	}
+}

@@ -82,6 +82,7 @@ func TestListOf(t *testing.T) {
 func TestObservation(t *testing.T) {
 	before := obsOf(EtcdHasLeader)
 	before.Learner, before.Alarm, before.Unsafe, before.PeerVersion = true, true, true, v37
+	before.Unsupported = true
 	step := func(name string, do, want func(o *Obs)) {
 		t.Helper()
 		same(t, name, edited(before, do), edited(before, want))
@@ -101,7 +102,7 @@ func TestObservation(t *testing.T) {
 	step("a token", func(o *Obs) { o.SetToken(Token{Present: true, EntryTerm: 5}) },
 		func(o *Obs) { o.Token = Token{Present: true} })
 	same(t, "a new ID", before.WithNewID(idC, 99), Obs{Etcd: EtcdUnreachable, Member: idC, Cluster: 99,
-		Version: v36, PeerID: idB, PeerVersion: v37, PeerReachable: true, Unsafe: true})
+		Version: v36, PeerID: idB, PeerVersion: v37, PeerReachable: true, Unsafe: true, Unsupported: true})
 }
 
 // A member needs nobody when the change that leaves it the only voter is committed.

@@ -361,3 +361,38 @@ func TestResurrected(t *testing.T) {
 		}
 	}
 }
+
+// A kill can leave an entry without the hard state of its term. That stops no order, and the forced
+// term lies above the entry's.
+func TestOrderOnALogAheadOfItsHardState(t *testing.T) {
+	d := baseData()
+	d.Last.Term = 9<<32 + 1
+	ground, why := Eligible(orderedRecord(), d, 0)
+	same(t, "the ground", ground, ByForce)
+	same(t, "the refusal", why, None)
+	same(t, "the term", ForcedClaim(orderedRecord(), d, 99, Stamp{}).Fork.Term, 10<<32)
+}
+
+// etcd refuses an addition while another member has its peer URLs, so every former ID of the site
+// is removed before the new one is added.
+func TestFormerIDsGoBeforeTheNewOne(t *testing.T) {
+	d := baseData()
+	members := append(pairOf(idB), ConfMember{ID: idC, Learner: true, PeerURLs: []string{url(idA)}})
+	d.Confs = foldSite(idA, []string{url(idA)}, members, []uint64{idA}, nil)
+	a := AppendFor(d, ForcedClaim(orderedRecord(), d, 99, Stamp{}))
+	same(t, "the new ID", a.ID, 99)
+	same(t, "the removals", a.Remove, [MaxRemove]uint64{idC, idB})
+	same(t, "how many come first", a.FormerIDs, 1)
+}
+
+// An order may go back to data that were set aside for their history, and not to any that are
+// broken, or were never the pair's.
+func TestSpoiledData(t *testing.T) {
+	for _, why := range []Reason{WALUnreadable, WALOld, DatabaseUnreadable, DataInconsistent,
+		UnknownConfChange, DiskBlank, Founded} {
+		same(t, why.String(), why.SpoilsData(), true)
+	}
+	for _, why := range []Reason{Overridden, RolledBack, Drained, TokenGeneration, RecordElsewhere} {
+		same(t, why.String(), why.SpoilsData(), false)
+	}
+}

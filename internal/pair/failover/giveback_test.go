@@ -92,13 +92,14 @@ func TestCheckGiveBack(t *testing.T) {
 		s := New(testParams, own)
 		s.Phase, s.Locked, s.Section, s.SiteAction = Deciding, true, GiveBack, ReadData
 		s.RecStatus, s.Rec, s.HighestGeneration = Readable, rec, 3
-		next, _ := Step(s, Event{Kind: DataRead, Outcome: Done, Data: d})
+		next, acts := Step(s, Event{Kind: DataRead, Outcome: Done, Data: d})
 		if undone := next.Phase == Appending; next.Refused != c.want || undone != (c.want == None) {
 			t.Errorf("%s: %s, taken back %t, want %s", c.name, next.Refused, undone, c.want)
 		}
 		if c.want != None {
 			continue
 		}
+		same(t, c.name, asked(acts, Undo), Action{Kind: Undo, For: ToGiveBack, Own: own})
 		s.Obs.Store = StoreProbeFailed
 		if no, _ := Step(s, Event{Kind: DataRead, Outcome: Done, Data: d}); no.Refused != StoreUntrusted {
 			t.Errorf("%s, by a store that breaks its promise: %s", c.name, no.Refused)
@@ -167,4 +168,24 @@ func TestTimeWithoutEtcd(t *testing.T) {
 		}, Event{Kind: Tick})
 		same(t, "the next attempt begins", s.Section == GiveBack, want)
 	}
+}
+
+// A member that may not give its claim back still reports that etcd is down, and asks the other
+// member whether it was removed (P12).
+func TestRefusedGiveBackHoldsNothingUp(t *testing.T) {
+	s := after(Alone, func(s *State) {
+		s.Obs, s.Rec.Confirmed, s.LastClaim.Mark = obsOf(EtcdUnreachable), arbiter.Position{}, 1
+		s.DownTicks, s.ListAge = s.P.GiveBackAfter, s.P.ListInterval
+		s.Rec.Pause = true
+	}, Event{Kind: Tick})
+	same(t, "the reason", s.Why, EtcdDown)
+	same(t, "the action", s.SiteAction, ListMembers)
+}
+
+// A claim that is sent again is no new attempt, and pushes no earlier nonce out (P1).
+func TestRepeatedClaimKeepsTheNonces(t *testing.T) {
+	rec := baseRecord()
+	claim := Claim(rec, baseData(), "", Stamp{Nonce: "3"})
+	own := Own{RecordID: rec.ID, Generation: claim.Generation, Nonces: [4]string{"3", "1", "2", "old"}}
+	same(t, "the nonces", own.With(rec, claim).Nonces, own.Nonces)
 }

@@ -53,6 +53,7 @@ func TestRejoinReportsOwnWrites(t *testing.T) {
 		"a tail that was never committed":     {edits{wrote(at(100, 5), at(130, 5))}, false, None},
 		"an election that committed nothing":  {edits{wrote(at(95, 5), at(130, 6)), elected}, false, None},
 		"beyond the end":                      {edits{wrote(at(101, 5), at(101, 5))}, true, RolledBack},
+		"beyond the end, and no client came":  {edits{wrote(at(101, 5), at(100, 5))}, false, RolledBack},
 		"in a later term, below the end":      {edits{wrote(at(99, 6), at(99, 6))}, true, Overridden},
 		"behind the saved commit":             {edits{wrote(at(99, 6), at(130, 6))}, true, Overridden},
 		"alone, and no client came":           {edits{wrote(at(99, 6), at(90, 5))}, false, Overridden},
@@ -87,5 +88,42 @@ func TestRejoinReportsOwnWrites(t *testing.T) {
 		if aside := s.whySetAside(); aside != c.aside && !s.Obs.Founded {
 			t.Errorf("%s: set aside as %s, want %s", name, aside, c.aside)
 		}
+	}
+}
+
+func TestLogEnd(t *testing.T) {
+	d := baseData()
+	won := Claim(baseRecord(), d, "", Stamp{})
+	same(t, "of a claim", logEnd(won), d.Last)
+	same(t, "of one that was given back", logEnd(givenBack(won, Own{}, d, Stamp{})), d.Last)
+	same(t, "without any claim", logEnd(baseRecord()), arbiter.Position{})
+}
+
+// The member's token is of the generation 3 and the term 4. The pair went on to the term 5. Where the
+// record no longer shows that, the token's term is used (P36).
+func TestSharedTerm(t *testing.T) {
+	claimAt := func(rec arbiter.Record, logTerm, term uint64) arbiter.Record {
+		return Claim(rec, Data{Member: idB, Term: term, Last: arbiter.Position{Index: 100, Term: logTerm}}, "", Stamp{})
+	}
+	// Each of these has led to the token, and the record was not told that the pair was whole again.
+	second := edited(baseRecord(), func(r *arbiter.Record) { r.Generation = 2 })
+	claimed := claimAt(second, 2, 2)
+	drained := DrainClaim(second, arbiter.Member{ID: idB}, arbiter.Position{Index: 7, Term: 2}, Stamp{})
+	another := edited(baseRecord(), func(r *arbiter.Record) { r.ID = "another" })
+	for name, c := range map[string]struct {
+		rec  arbiter.Record
+		want uint64
+	}{
+		"one claim":                          {claimAt(baseRecord(), 5, 5), 5},
+		"one after elections without a vote": {claimAt(baseRecord(), 5, 7), 5},
+		"another one after the survivor led": {claimAt(claimAt(baseRecord(), 5, 5), 9, 9), 5},
+		"another one, and it never led":      {claimAt(claimAt(baseRecord(), 5, 7), 5, 7), 5},
+		"the second of a run":                {claimAt(claimed, 5, 5), 5},
+		"the second of a run from a drain":   {claimAt(drained, 5, 5), 5},
+		"the third of a run":                 {claimAt(claimAt(claimed, 5, 5), 9, 9), 4},
+		"a claim in another record":          {claimAt(another, 9, 9), 4},
+	} {
+		d := edited(baseData(), func(d *Data) { d.Token.Term = 4 })
+		same(t, name, sharedTerm(c.rec, d), c.want)
 	}
 }

@@ -11,6 +11,7 @@ import (
 func TestMaintenance(t *testing.T) {
 	st := Stamp{Nonce: "new", Now: 9}
 	type r = arbiter.Record
+	handOver := r{Leaving: idB, HandOver: true}
 	claims := func(x r) r {
 		x = claim(x, arbiter.Member{}, 0, "", st)
 		x.ClaimNonce, x.ClaimedAt = "", 0
@@ -33,6 +34,10 @@ func TestMaintenance(t *testing.T) {
 		{"undrain", r{Drain: true, Leaving: idB, Note: "why"}, func(x r) r { return Undrain(x, st) }, r{}},
 		{"undrain while paused", r{Drain: true, Pause: true, Note: "why"}, func(x r) r { return Undrain(x, st) },
 			r{Pause: true, Note: "why"}},
+		{"pause before a hand-over", handOver, func(x r) r { return Pause(x, 0, "", st) }, r{Pause: true}},
+		{"drain in place of a hand-over", handOver, func(x r) r { return Leave(x, idA, "", st) }, r{Leaving: idA}},
+		{"a refused hand-over", handOver, func(x r) r { return NotDrained(x, "no", st) }, r{Note: "not drained: no"}},
+		{"undrain after a hand-over", handOver, func(x r) r { return Undrain(x, st) }, r{}},
 		{"a claim before the drain", r{Leaving: idB}, claims, r{}},
 		{"a claim after it", r{Drain: true, Leaving: idB}, claims, r{Drain: true, Leaving: idB}},
 	} {

@@ -74,6 +74,18 @@ func TestLosesWrites(t *testing.T) {
 			s.Phase = Preparing
 			s.Data = Data{Member: 0x77, NeedsNobody: true}
 		}, 0},
+		"a stopped one whose etcd has never answered": {Deciding, func(s *State) {
+			s.Obs.Member = 0
+			s.Data = Data{Member: idA, NeedsNobody: true}
+		}, idA},
+		"one whose rejoin is the first to read its data": {Preparing, func(s *State) {
+			s.Phase = Preparing
+			s.Data = Data{Member: idA, NeedsNobody: true}
+		}, idA},
+		"the survivor reads its own data": {Deciding, func(s *State) {
+			s.Phase, s.Rec.Survivor.ID = Deciding, idA
+			s.Data = Data{Member: idA, NeedsNobody: true, Writes: Writes{Newest: arbiter.Position{Index: 9}}}
+		}, 0},
 		"an interrupted move": {Alone, func(s *State) { s.Rec.ID, s.Rec.Reason = "new", reboundReason }, 0},
 	} {
 		s := overriddenA()
@@ -176,4 +188,81 @@ func TestNoMoveIsReportedWithoutTheRecord(t *testing.T) {
 	same(t, "without a wait", s.SiteAction, Compare)
 	s, _ = Step(s, compared)
 	same(t, "after a failed read", s.Why, RecordUnavailable)
+}
+
+// A retired record has an ID of its own, and lets a member that was left out rejoin, although the
+// survivor will never confirm in it. Every release knows it by the same text.
+func TestRetiredRecord(t *testing.T) {
+	move := Move{Cluster: clusterID, Above: 4, Survivor: arbiter.Member{ID: idB}, Applied: baseData().Last}
+	present := move.Record("new", Stamp{})
+	rec := Retired(present, "gone", Stamp{})
+	same(t, "the ID", rec.ID, "gone")
+	same(t, "it is confirmed", isConfirmed(&rec), true)
+	same(t, "the present record is retired", IsRetired(present), false)
+	same(t, "one of another release is",
+		IsRetired(arbiter.Record{Reason: "the pair has moved to another record"}), true)
+}
+
+// An interrupted move supersedes no token of the former record. One of the new record shows that
+// the move was completed.
+func TestUnusedRecordSupersedesOnlyItsOwnTokens(t *testing.T) {
+	move := Move{Cluster: clusterID, Above: 3, Survivor: arbiter.Member{ID: idB}, Applied: baseData().Last}
+	rec := move.Record("new", Stamp{})
+	token := baseData().Token
+	same(t, "the former record's", Supersedes(&rec, token, idA), false)
+	token.RecordID, token.Generation = rec.ID, move.TokenGeneration(rec)
+	same(t, "its own", Supersedes(&rec, token, idA), true)
+}
+
+// An agent that starts after the loss has never read the record that its token names.
+func TestRecordLostBeforeTheFirstRead(t *testing.T) {
+	s := overriddenA()
+	s.Rec, s.RecStatus = arbiter.Record{}, Absent
+	same(t, "the reason", s.RecordLost(), RecordAbsent)
+}
+
+// Rules: P3.
+func TestSingleMember(t *testing.T) {
+	for name, c := range map[string]struct {
+		edit func(s *State)
+		want bool
+	}{
+		"there is no record":          {func(*State) {}, true},
+		"a join has made one":         {func(s *State) { s.Why = None }, true},
+		"the store does not answer":   {func(s *State) { s.Why = RecordUnavailable }, false},
+		"it has been in a pair":       {func(s *State) { s.Tok = baseData().Token }, false},
+		"its token is not read yet":   {func(s *State) { s.TokenKnown = false }, false},
+		"a new pair, without a token": {func(s *State) { s.Phase = Leading }, false},
+	} {
+		s := State{Phase: Alone, Why: RecordAbsent, View: View{TokenKnown: true}}
+		c.edit(&s)
+		same(t, name, s.IsSingle(), c.want)
+	}
+}
+
+func TestFirstTokenNamesNoOtherMember(t *testing.T) {
+	token := Token{Present: true, Members: WithNobody(idA)}
+	same(t, "the member", token.Members[0], idA)
+	same(t, "it names the learner", token.Other(idB) != 0, false)
+}
+
+// The record of a first join names the member as a claim would, and its history shows no failover.
+func TestJoinInHistory(t *testing.T) {
+	move := Move{Cluster: clusterID, Survivor: arbiter.Member{ID: idA}, Applied: baseData().Last}
+	first := move.FirstRecord("rec", Stamp{})
+	same(t, "the survivor", first.Survivor.ID, idA)
+	same(t, "the last failover", LastFailover(first), arbiter.HistoryEntry{})
+	same(t, "the text that every release reads", first.History[0].By, "twok pair join")
+	for name, c := range map[string]struct {
+		rec  arbiter.Record
+		want bool
+	}{
+		"the first record":         {first, true},
+		"a move":                   {move.Record("rec", Stamp{}), false},
+		"a takeover extends it":    {Claim(first, baseData(), "", Stamp{}), false},
+		"an order under that name": {Force(first, move.Survivor, byJoin, "", Stamp{}), false},
+	} {
+		newest, _ := c.rec.Newest()
+		same(t, name, IsJoin(newest), c.want)
+	}
 }

@@ -92,13 +92,13 @@ func TestReloadForgetsTheOldArbiter(t *testing.T) {
 
 func TestNewModeEndsThePausesAfterFailures(t *testing.T) {
 	s := State{P: testParams, Phase: Leaderless, StopLimits: StopLimits{Refused: LockFailed, StopBackoffExponent: 4}}
-	s.StopWait = 500
-	s.LocalRetryBackoff = 500
-	s.NoLeader = 7
+	s.Timers = Timers{NoLeader: 7, StopWait: 500, LocalRetryBackoff: 500, RestartWait: 500, JoinWait: 500,
+		EtcdWriteBackoff: 500, UpdateURLsBackoff: 500, SwapWait: 500}
+	s.SwapWhy = SwapUnknown
 	s, _ = s.Reloaded(Reload{Params: testParams, OldTick: 1, NewTick: 1, NewMode: true})
-	if s.StopWait+s.LocalRetryBackoff != 0 || s.StopLimits != (StopLimits{}) || s.NoLeader != 7 {
-		t.Errorf("%+v, %+v", s.StopLimits, s.Timers)
-	}
+	same(t, "the timers", s.Timers, Timers{NoLeader: 7})
+	same(t, "the limits", s.StopLimits, StopLimits{})
+	same(t, "the last failure of a swap", s.SwapWhy, None)
 }
 
 func TestMistypedArbiterDoesNotReleaseANewCluster(t *testing.T) {
@@ -113,5 +113,107 @@ func TestMistypedArbiterDoesNotReleaseANewCluster(t *testing.T) {
 		if next.Phase != want {
 			t.Errorf("no record, and the arbiter is new: %t: %s, want %s", newArbiter, next.Phase, want)
 		}
+	}
+}
+
+func TestReloadTakesTheSettings(t *testing.T) {
+	slower := edited(testParams, func(p *Params) { p.ClaimAfter *= 2 })
+	s, _ := representative(Leading).Reloaded(Reload{Params: slower, OldTick: 1, NewTick: 1})
+	same(t, "the settings", s.P, slower)
+}
+
+func TestReloadRoundsToTheNearestTick(t *testing.T) {
+	for ticks, want := range map[uint32]uint32{14: 1, 15: 2, 24: 2} {
+		s := State{Timers: Timers{StopWait: ticks}}
+		s, _ = s.Reloaded(Reload{OldTick: 10, NewTick: 100})
+		same(t, "ticks of ten times the length", s.StopWait, want)
+	}
+}
+
+// A call that only reads is no operation, so the agent may cancel it for a reload (P29).
+func TestSettled(t *testing.T) {
+	for name, c := range map[string]struct {
+		phase  Phase
+		locked bool
+		action ActionKind
+		want   bool
+	}{
+		"it leads":                         {Leading, false, NoAction, true},
+		"it reads the member list":         {Lost, false, ListMembers, true},
+		"it keeps etcd down":               {Fenced, true, ListMembers, true},
+		"it restarts etcd":                 {Leaderless, false, Restart, false},
+		"it holds locks without any fence": {Lost, true, NoAction, false},
+		"it adds a learner":                {Joining, false, AddLearner, false},
+	} {
+		s := State{Phase: c.phase}
+		s.Locked, s.SiteAction = c.locked, c.action
+		same(t, name, s.Settled(), c.want)
+	}
+}
+
+// Only a change of the mode waits, and only for a fenced etcd that could lead alone (P16, A0).
+func TestMustEnforce(t *testing.T) {
+	for name, c := range map[string]struct {
+		edit func(s *State, r *Reload)
+		want bool
+	}{
+		"its data could lead": {func(*State, *Reload) {}, true},
+		"they could not":      {func(s *State, _ *Reload) { s.Fence.Optional = true }, false},
+		"a flag lets them":    {func(s *State, _ *Reload) { s.Fence.Optional, s.Obs.Unsafe = true, true }, true},
+		"the mode stays":      {func(_ *State, r *Reload) { r.NewMode = false }, false},
+		"it is not fenced":    {func(s *State, _ *Reload) { *s = representative(Leading) }, false},
+	} {
+		s, r := representative(Fenced), Reload{NewMode: true, Enforced: true}
+		c.edit(&s, &r)
+		same(t, name, s.MustEnforce(r), c.want)
+	}
+}
+
+// A reload ends a fence only if the setting that asked for it is gone.
+func TestReloadKeepsOtherFences(t *testing.T) {
+	for name, c := range map[string]struct {
+		why     Reason
+		stopped bool
+	}{
+		"a drained member, and --on-loss stop is removed": {Overridden, true},
+		"an announced start, with --on-loss serve":        {StoppedOnLoss, false},
+	} {
+		s := representative(Fenced)
+		s.Fence, s.P.StopOnLoss = Fence{Why: c.why, Optional: true}, c.stopped
+		s, _ = s.Reloaded(Reload{Params: testParams, OldTick: 1, NewTick: 1})
+		same(t, name, s.Phase, Fenced)
+	}
+}
+
+func TestNewModeWithoutLocks(t *testing.T) {
+	enforce := Reload{Params: testParams, OldTick: 1, NewTick: 1, NewMode: true}
+	s, _ := representative(Leading).Reloaded(enforce)
+	same(t, "a leader", s.Phase, Leading)
+
+	s = representative(Fenced)
+	s.Locked, s.Fence.Optional = false, true
+	s, actions := s.Reloaded(enforce)
+	same(t, "a loser whose agent has only observed", s.Phase, Starting)
+	same(t, "it releases locks", asks(actions, Release), false)
+}
+
+// Neither a version nor a failure of the old store counts in the new one (P29).
+func TestNewArbiterStartsClean(t *testing.T) {
+	s := representative(Leaderless)
+	s.StopVer, s.Unverified = s.RecordVersion, SaidApplied
+	s.SwapWait, s.SwapWhy = 5, RecordForbidden
+	s, _ = s.Reloaded(Reload{Params: testParams, OldTick: 1, NewTick: 1, NewArbiter: true})
+	same(t, "the highest generation", s.HighestGeneration, 0)
+	same(t, "the version at the last stop", s.StopVer, arbiter.Absent)
+	same(t, "the swap to verify", s.Unverified, NoReply)
+	same(t, "the wait for the next swap", s.SwapWait, 0)
+	same(t, "the last failure", s.SwapWhy, None)
+}
+
+// The new store is read at the next tick, whichever interval the phase polls at.
+func TestNewArbiterIsDueAtEitherInterval(t *testing.T) {
+	for _, p := range []Params{{RecordIdle: 20, RecordBusy: 2}, {RecordIdle: 2, RecordBusy: 20}} {
+		s, _ := State{}.Reloaded(Reload{Params: p, OldTick: 1, NewTick: 1, NewArbiter: true})
+		same(t, "the age of the record", s.RecordAge, 20)
 	}
 }

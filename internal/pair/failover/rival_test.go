@@ -1,6 +1,10 @@
 package failover
 
-import "testing"
+import (
+	"testing"
+
+	"twok/arbiter"
+)
 
 func TestTitles(t *testing.T) {
 	title := func(member uint64, record string, token, reported, term uint64) Title {
@@ -41,4 +45,21 @@ func TestOutrankedMemberStops(t *testing.T) {
 	s.ArbiterAction = ReadRecord
 	s, _ = Step(s, read)
 	same(t, "the fence under the retired record", s.Fence.Why, Overridden)
+}
+
+// An order in a remade record is one generation above it. Up to there, a generation may be that of
+// ordinary claims in the record which the move has ended (P18).
+func TestOnlyARemadeRecordOutranksAMove(t *testing.T) {
+	moved := Title{Member: idB, Token: Token{RecordID: "new", Generation: 4}}
+	left := Title{Member: idA, Token: Token{RecordID: "old", Generation: 3}}
+	remade := Remade("old", clusterID, left.Token.Generation, Stamp{})
+	left.Generation = remade.Generation
+	same(t, "by claims", left.Outranks(moved), false)
+	left.Generation = Force(remade, arbiter.Member{ID: idA}, "", "", Stamp{}).Generation
+	same(t, "by the order", left.Outranks(moved), true)
+}
+
+func TestNoTitleOutranksItself(t *testing.T) {
+	title := Title{Member: idA, Token: baseData().Token, Term: 5}
+	same(t, "it outranks itself", title.Outranks(title), false)
 }

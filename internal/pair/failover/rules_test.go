@@ -1,6 +1,10 @@
 package failover
 
-import "testing"
+import (
+	"testing"
+
+	"twok/arbiter"
+)
 
 // Each trouble of an armed member forbids exactly these operations for its reason.
 func TestRefusedOperations(t *testing.T) {
@@ -15,6 +19,10 @@ func TestRefusedOperations(t *testing.T) {
 		want Operation
 		edit func(s *State)
 	}{
+		{EtcdAuth, ToStopForClaim | ToBeArmed | restart | ToTransfer, func(s *State) { s.Obs.Denied = true }},
+		{EtcdUnseen, ToStopForClaim | ToBeArmed | restart | ToTransfer,
+			func(s *State) { s.Obs.Etcd = EtcdUnobservable }},
+		{EtcdAlarm, ToStopForClaim | ToBeArmed, func(s *State) { s.Obs.OtherAlarm = true }},
 		{EtcdUnsafe, stop | ToFinishClaim | restart | ToGiveBack | ToRejoin | ToServeAlone,
 			func(s *State) { s.Obs.Unsafe = true }},
 		{StoreNotTried, stop | claim, func(s *State) { s.Obs.Store = StoreNotProbed }},
@@ -27,6 +35,8 @@ func TestRefusedOperations(t *testing.T) {
 		{RecordForeign, trust, func(s *State) { s.Obs.Cluster++ }},
 		{Founded, trust &^ ToRejoin, func(s *State) { s.Obs.Founded = true }},
 		{FoundedInUse, trust, func(s *State) { s.Obs.Founded, s.Obs.InUse = true, true }},
+		{RecordElsewhere, ToStopForClaim | ToBeArmed | ToServeAlone | ToNoteRaft,
+			func(s *State) { s.Tok.RecordID = "another" }},
 		{RecordOld, trust, func(s *State) { s.HighestGeneration++ }},
 		{Paused, ToStopForClaim | ToRunOrder | ToFinishClaim | claim | ToRejoin | ToBePromoted | restart,
 			func(s *State) { s.Rec.Pause = true }},
@@ -69,8 +79,18 @@ func TestRefusedOperations(t *testing.T) {
 
 // A claim by hand stops etcd, and goes on as an agent's claim does.
 func TestOffline(t *testing.T) {
-	s, first := Offline(testParams, Own{}, Obs{})
-	same(t, "the first action", first.Kind, Stop)
+	known := Obs{Version: v36, PeerVersion: v37}
+	s, first := Offline(testParams, Own{}, known)
+	same(t, "the first action", first, Action{Kind: Stop, For: ToStopForClaim})
+	same(t, "what the state file says", s.Obs, known)
+	same(t, "the time for retries, which no tick would end", s.P.RetryFor, 0)
 	s, _ = Step(s, Event{Kind: Stopped, Outcome: Done})
 	same(t, "under the locks", s.InFlight, InFlight{ArbiterAction: ReadRecord, FreshRead: true})
+}
+
+// Only a pause forbids every claim. A drained pair's survivor may still need one (P19).
+func TestSuspended(t *testing.T) {
+	same(t, "no flag", Suspended(baseRecord()), None)
+	same(t, "a pause", Suspended(Pause(baseRecord(), 0, "", Stamp{})), Paused)
+	same(t, "a drain", Suspended(DrainClaim(baseRecord(), arbiter.Member{ID: idA}, arbiter.Position{}, Stamp{})), None)
 }
