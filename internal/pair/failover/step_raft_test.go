@@ -207,3 +207,13 @@ func TestReleaseRepairs(t *testing.T) {
 		same(t, "the release", asked(acts, Release), Action{Kind: Release, Repair: !unsupported})
 	}
 }
+
+func TestSurvivorWithoutALeaderWritesNoRaftNote(t *testing.T) {
+	base := representative(Alone)
+	base.RaftPast = PastWrong
+	base.Obs.Voters = Voters{Count: 2, IDs: [2]uint64{idA, idC}}
+	vary(t, base, asking((*machine).noteRaft), []variant[bool]{
+		{"it has another voter again", unchanged, true},
+		{"its list is from before it lost its leader", func(s *State) { s.Obs.Etcd = EtcdNoLeader }, false},
+	})
+}
