@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -13,6 +14,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"twok/internal/etcd/api"
 	"twok/testing/lab"
 )
 
@@ -42,6 +44,7 @@ func startTrio(t *testing.T, minor string, files *lab.TLS, flags ...string) *tri
 		m.Initial = initial
 		m.Joins = i > 0
 		if m.Joins {
+			c.awaitClusterVersion()
 			lab.AddMember(t, c.members[0].Client(), m.PeerURL, false)
 		}
 		c.start(i)
@@ -50,6 +53,22 @@ func startTrio(t *testing.T, minor string, files *lab.TLS, flags ...string) *tri
 		c.put(c.members[0].ClientURL)
 	}
 	return c
+}
+
+// awaitClusterVersion waits until another member can join. etcd refuses to join a cluster without
+// a version, and the first member cannot decide on one while a new voter is missing.
+func (c *trio) awaitClusterVersion() {
+	first := c.members[0]
+	clientTLS, err := first.TLS.Client()
+	c.must(err)
+	dialer := api.Dialer{PeerTLS: clientTLS}
+	lab.Eventually(c.T, "the cluster's version", func(ctx context.Context) error {
+		_, version, err := dialer.PeerVersion(ctx, first.ClientURL)
+		if version == "not_decided" {
+			return errors.New("it is not decided")
+		}
+		return err
+	})
 }
 
 func (c *trio) client(url string) *clientv3.Client {

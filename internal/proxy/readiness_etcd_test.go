@@ -62,6 +62,7 @@ func TestChecksInPlaceOfReadyz(t *testing.T) {
 	voter, learner := c.members[0], c.members[1]
 	voter.Initial = []lab.Member{voter.Member}
 	c.start(0)
+	c.awaitClusterVersion()
 	lab.AddMember(t, voter.Client(), learner.PeerURL, true)
 	learner.Joins = true
 	learner.Start()
