@@ -39,9 +39,9 @@ func TestCrashingLearnerBeginsAnew(t *testing.T) {
 	vary(t, base, asking((*machine).mustBeginAnew), []variant[bool]{
 		{"while it catches up", unchanged, true},
 		{"before that", func(s *State) { s.Phase = Lost }, false},
-		{"an order names it", func(s *State) {
-			orderFor(s, idC)
-			s.Rec.Confirmed.Index, s.List.Voters.IDs[0] = 102, idC // so that nothing else refuses
+		{"its agent has made the record's forced claim", func(s *State) {
+			s.Rec.Forced = true
+			s.LastClaim = Own{RecordID: s.Rec.ID, Nonces: [4]string{s.Rec.ClaimNonce}}
 		}, false},
 		{"it could not rejoin", func(s *State) { s.List.Stranger = idA }, false},
 	})
