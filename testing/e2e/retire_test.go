@@ -49,14 +49,14 @@ func moveAlone(p *pair, agentFlags ...string) *moved {
 	return m
 }
 
-func (m *moved) rebind(more ...string) (stderr string) {
+func (m *moved) rebind(more ...string) (said string) {
 	m.Helper()
-	code, _, stderr := m.run(append([]string{"arbiter", "init", "--rebind", "--arbiter", m.newArbiter,
+	code, stdout, stderr := m.run(append([]string{"arbiter", "init", "--rebind", "--arbiter", m.newArbiter,
 		"--client-url", m.Site(m.survivor).ClientURL}, more...)...)
 	if code != 0 {
 		m.Fatalf("init: status %d, %s", code, stderr)
 	}
-	return stderr
+	return stdout + stderr
 }
 
 // point gives a site's agent the new arbiter.
