@@ -105,3 +105,11 @@ func TestTimeOfACriticalSection(t *testing.T) {
 		same(t, p.String(), timed(representative(p), obsOf(EtcdUnreachable), 1000).SectionTicks, want)
 	}
 }
+
+// A survivor's etcd gets its time between two stops with a leader too.
+func TestStopWaitCountsWithALeader(t *testing.T) {
+	s := representative(Alone)
+	s.StopWait = 3
+	next, _ := ticked(s)
+	same(t, "the wait", next.StopWait, 2)
+}
