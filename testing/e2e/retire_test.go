@@ -49,14 +49,14 @@ func moveAlone(p *pair, agentFlags ...string) *moved {
 	return m
 }
 
-func (m *moved) rebind(more ...string) (said string) {
+func (m *moved) rebind(more ...string) (stdout, stderr string) {
 	m.Helper()
 	code, stdout, stderr := m.run(append([]string{"arbiter", "init", "--rebind", "--arbiter", m.newArbiter,
 		"--client-url", m.Site(m.survivor).ClientURL}, more...)...)
 	if code != 0 {
 		m.Fatalf("init: status %d, %s", code, stderr)
 	}
-	return stdout + stderr
+	return stdout, stderr
 }
 
 // point gives a site's agent the new arbiter.
@@ -209,11 +209,11 @@ func TestAgentRetiresTheFormerRecord(t *testing.T) {
 func TestRetirementStopsAForcedMember(t *testing.T) {
 	long(t)
 	m := moveAlone(forcing(t, "3.7"))
-	if said := m.rebind("--old-arbiter", m.Arbiter); !strings.Contains(said, "is not retired") {
+	if _, said := m.rebind("--old-arbiter", m.Arbiter); !strings.Contains(said, "is not retired") {
 		t.Errorf("while the old arbiter is down: %s", said)
 	}
 	lost := m.forceLeft()
-	if said := m.rebind("--old-arbiter", m.Arbiter); !strings.Contains(said, "record is retired") {
+	if said, _ := m.rebind("--old-arbiter", m.Arbiter); !strings.Contains(said, "record is retired") {
 		t.Errorf("after its return: %s", said)
 	}
 	m.role(m.left, "fenced")
