@@ -36,6 +36,9 @@ func (o Op) Key() string {
 	return fmt.Sprintf("%s #%d", s, o.Nth)
 }
 
+// name is what the ops that Nth counts have in common.
+func (o Op) name() string { return o.Call + " " + o.Path + ">" + o.To }
+
 // Writes says whether the op puts bytes into a file.
 func (o Op) Writes() bool {
 	return strings.Contains(o.Call, "write") || o.Call == "copy_file_range" || o.Call == "sendfile" || o.Call == "splice"

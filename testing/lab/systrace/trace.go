@@ -87,7 +87,7 @@ func run(c Config, f *Fault) (Result, error) {
 		return Result{}, err
 	}
 	t := &tracer{pid: p.Pid, roots: []string{root, filepath.Clean(c.Root)}, reads: c.Reads, fault: f,
-		known: map[int]bool{}, open: map[int]int{}, count: map[string]int{}}
+		known: map[int]bool{}, open: map[int]int{}, count: map[string]int{}, interrupted: map[string]int{}}
 	limit := c.Limit
 	if limit == 0 {
 		limit = 3 * time.Minute
@@ -125,6 +125,8 @@ type tracer struct {
 	clock  int
 	killed bool
 	res    Result
+
+	interrupted map[string]int // name of an op that a signal has ended -> its index
 }
 
 const options = unix.PTRACE_O_EXITKILL | unix.PTRACE_O_TRACESYSGOOD | unix.PTRACE_O_TRACECLONE |
@@ -283,12 +285,8 @@ func (t *tracer) enter(tid int, in callInfo) error {
 	if c.data >= 0 {
 		op.Data = readMemory(tid, in.args[c.data], int(min(op.Len, 1<<20)))
 	}
-	t.count[op.Call+" "+op.Path+">"+op.To]++
-	op.Nth = t.count[op.Call+" "+op.Path+">"+op.To]
-	t.clock++
-	op.Begin = t.clock
-	t.open[tid] = len(t.res.Ops)
-	t.res.Ops = append(t.res.Ops, op)
+	t.open[tid] = t.list(op)
+	op = t.res.Ops[t.open[tid]]
 	if op.Reply {
 		return nil
 	}
@@ -314,6 +312,25 @@ func (t *tracer) enter(tid int, in callInfo) error {
 	return nil
 }
 
+// list adds an op to the result, and returns its index. A call that is made again after a signal is
+// still the same op, so that the keys do not depend on when Go preempts a thread.
+func (t *tracer) list(op Op) int {
+	if i, ok := t.interrupted[op.name()]; ok {
+		delete(t.interrupted, op.name())
+		return i
+	}
+	t.count[op.name()]++
+	op.Nth = t.count[op.name()]
+	t.clock++
+	op.Begin = t.clock
+	t.res.Ops = append(t.res.Ops, op)
+	return len(t.res.Ops) - 1
+}
+
+// isInterrupted says whether a signal has ended a call that has done nothing. Only a tracer sees
+// the kernel's ERESTARTSYS (512) to ERESTART_RESTARTBLOCK (516).
+func isInterrupted(ret int64) bool { return -516 <= ret && ret <= -512 }
+
 func (t *tracer) exit(tid int, ret int64) error {
 	i, ok := t.open[tid]
 	if !ok {
@@ -321,6 +338,10 @@ func (t *tracer) exit(tid int, ret int64) error {
 	}
 	delete(t.open, tid)
 	op := &t.res.Ops[i]
+	if isInterrupted(ret) {
+		t.interrupted[op.name()] = i
+		return nil
+	}
 	var err error
 	switch {
 	case t.next != "" && t.next == op.Call+" "+op.Path:

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -39,6 +40,9 @@ func child(root string) error {
 	if os.Getenv(childEnv+"_HANGS") != "" {
 		time.Sleep(time.Hour)
 	}
+	if os.Getenv(childEnv+"_SIGNALS") != "" {
+		return interruptedOpen(filepath.Join(root, "pipe"))
+	}
 	var wg sync.WaitGroup
 	errs := make([]error, 4)
 	for i := range errs {
@@ -50,6 +54,25 @@ func child(root string) error {
 	}
 	fmt.Println("done")
 	return os.Remove(filepath.Join(root, "f0.new"))
+}
+
+// interruptedOpen opens a named pipe that has no reader yet, while its thread gets the signal with
+// which Go preempts.
+func interruptedOpen(pipe string) error {
+	runtime.LockOSThread()
+	thread := unix.Gettid()
+	opened := make(chan error, 1)
+	go func() {
+		var err error
+		for range 10 {
+			time.Sleep(20 * time.Millisecond)
+			err = errors.Join(err, unix.Tgkill(os.Getpid(), thread, unix.SIGURG))
+		}
+		_, openErr := unix.Open(pipe, unix.O_RDONLY, 0)
+		opened <- errors.Join(err, openErr)
+	}()
+	_, err := unix.Open(pipe, unix.O_WRONLY|unix.O_CREAT, 0o600)
+	return errors.Join(err, <-opened)
 }
 
 func oneFile(root, name string) error {
@@ -176,6 +199,25 @@ func TestList(t *testing.T) {
 	}
 	if content(root, "f3.new") != "first sec" {
 		t.Fatalf("%q", content(root, "f3.new"))
+	}
+}
+
+func TestInterruptedCallIsOneOp(t *testing.T) {
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	root := t.TempDir()
+	if err := unix.Mkfifo(filepath.Join(root, "pipe"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	env := []string{childEnv + "=" + root, childEnv + "_SIGNALS=1"}
+	r, err := Run(Config{Path: self, Env: env, Root: root}, nil)
+	if err != nil || r.State.ExitStatus() != 0 {
+		t.Fatalf("%v, %v: %s", err, r.State, r.Output)
+	}
+	if len(r.Ops) != 1 || r.Ops[0].Key() != "openat pipe #1" || !r.Ops[0].Done() {
+		t.Errorf("%+v", r.Ops)
 	}
 }
 
