@@ -94,7 +94,7 @@ func (x *executor) raft() observe.RaftReader {
 func (a *Agent) view() observe.View {
 	st := a.status.Load()
 	return observe.View{Phase: st.facts.phase, Whole: st.Whole, Generation: st.Generation,
-		Record: st.record, Locked: a.locked.Load()}
+		Record: st.record, Standing: st.standing, Locked: a.locked.Load()}
 }
 
 func (a *Agent) tryMessages(ctx context.Context, owner walsurgery.Metadata) error {

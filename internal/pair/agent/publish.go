@@ -14,7 +14,6 @@ import (
 	"twok/internal/daemon"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
-	"twok/internal/pair/observe"
 	"twok/internal/pair/preflight"
 	"twok/internal/pair/statefile"
 	pairtoken "twok/internal/pair/token"
@@ -50,8 +49,10 @@ func (a *Agent) publishStep(s failover.State, e failover.Event, next failover.St
 		}
 		a.inspector.Checks.Wake()
 	}
-	if old.differs(st) {
+	if old.differs(st) || old.checksDiffer(st) {
 		a.requestReport()
+	}
+	if old.differs(st) {
 		a.logStatus(old, &st)
 	}
 }
@@ -71,7 +72,8 @@ func (a *Agent) nextStatus(s *failover.State, p etcdprocess.Process, now time.Ti
 		st.Etcd.Error = a.poller.EtcdError()
 		st.Others = othersOf(a.stateFile.Site())
 		st.facts = a.statusFacts(s, p, now)
-		st.Checks, st.Warnings = st.facts.checks.Shown(observe.StandingOf(s))
+		st.standing = a.status.Load().standing.Next(s)
+		st.Checks, st.Warnings = st.facts.checks.Shown(st.standing)
 		a.showSlow(&st, s.Phase, now)
 		if st.facts.survivor != nil {
 			st.SurvivorError = st.facts.survivor.text

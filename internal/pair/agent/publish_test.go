@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"twok/arbiter/arbitertest"
+	"twok/internal/daemon/check"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/statefile"
@@ -70,8 +71,9 @@ func TestStatusBehindTheRecord(t *testing.T) {
 	}
 }
 
-// An ordinary drain also stores a generation before the core gets it, so only a slow write shows.
-func TestStatusWhileAWriteIsSlow(t *testing.T) {
+// idleAgent returns an agent that has its observers, and does not run.
+func idleAgent(t *testing.T) *Agent {
+	t.Helper()
 	record := arbitertest.NewMemory()
 	a, err := New(Config{DataDir: t.TempDir(), ClientURL: "http://127.0.0.1:1", PeerURL: "http://127.0.0.1:1",
 		Etcd: &hungEtcd{}, Arbiter: record.Client()})
@@ -84,6 +86,37 @@ func TestStatusWhileAWriteIsSlow(t *testing.T) {
 	if err := a.newObservers(); err != nil {
 		t.Fatal(err)
 	}
+	return a
+}
+
+// Otherwise twok status at the other member shows a refusal that is over, until the report's next
+// renewal.
+func TestChangedCheckIsReportedAtOnce(t *testing.T) {
+	a := idleAgent(t)
+	s := failover.State{Phase: failover.Leading}
+	stepAsksForReport := func() bool {
+		a.publishStep(s, failover.Event{Kind: failover.Tick}, s, Line{}, etcdprocess.Process{})
+		select {
+		case <-a.statusChanged:
+			return true
+		default:
+			return false
+		}
+	}
+	if first, second := stepAsksForReport(), stepAsksForReport(); !first || second {
+		t.Fatalf("a report after the first step: %t, and after one that changes nothing: %t", first, second)
+	}
+	before := *a.status.Load()
+	before.Checks = []check.Result{{Name: "etcd-answers", State: check.Refused}}
+	a.status.Store(&before)
+	if !stepAsksForReport() {
+		t.Error("no report after the refusal has ended")
+	}
+}
+
+// An ordinary drain also stores a generation before the core gets it, so only a slow write shows.
+func TestStatusWhileAWriteIsSlow(t *testing.T) {
+	a := idleAgent(t)
 	var s failover.State
 	s.Phase, s.Rec.ID, s.Rec.Generation = failover.Leading, "pair", 4
 	if _, err := a.stateFile.RecordGeneration("pair", 5); err != nil {

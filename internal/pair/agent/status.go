@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"time"
 
 	"twok/arbiter"
@@ -76,6 +77,7 @@ type Status struct {
 
 	facts        statusFacts // what Armed, Reason, Remedy and WaitingFor follow from
 	record       observe.RecordSummary
+	standing     observe.Standing
 	lastFailover uint64 // the generation of the last claim that was no drain
 	notified     bool   // see agentreport.Report
 }
@@ -107,6 +109,13 @@ var etcdStates = map[failover.EtcdState]string{
 	failover.EtcdUnknown: "unknown", failover.EtcdUnreachable: "away",
 	failover.EtcdNoLeader: "no-leader", failover.EtcdHasLeader: "led",
 	failover.EtcdUnobservable: "unseen",
+}
+
+// checksDiffer says whether a check has another state.
+func (s Status) checksDiffer(o Status) bool {
+	return !slices.EqualFunc(s.Checks, o.Checks, func(a, b check.Result) bool {
+		return a.Name == b.Name && a.State == b.State
+	})
 }
 
 // startingStatus is that of an agent whose core has seen nothing.

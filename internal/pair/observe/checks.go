@@ -96,15 +96,21 @@ type Results struct {
 type Standing struct {
 	InPair     bool // it is one of two voters with a leader
 	Generation uint64
+	// departures counts how often it has left the pair. A restart of the other member's etcd changes
+	// no generation, and can begin and end within one pass.
+	departures uint64
 }
 
-// StandingOf is the standing of a member in this state.
-func StandingOf(s *failover.State) Standing { return Standing{s.Phase.InPair(), s.Rec.Generation} }
-
-func (ins *Inspector) standing() Standing {
-	v := ins.agent.View()
-	return Standing{v.Phase.InPair(), v.Generation}
+// Next is the standing once the member is in this state.
+func (was Standing) Next(s *failover.State) Standing {
+	now := Standing{InPair: s.Phase.InPair(), Generation: s.Rec.Generation, departures: was.departures}
+	if was.InPair && !now.InPair {
+		now.departures++
+	}
+	return now
 }
+
+func (ins *Inspector) standing() Standing { return ins.agent.View().Standing }
 
 // SetProbe stores the outcome of the agent's probe of the store.
 func (c *Checks) SetProbe(rep probe.Report, err error) {

@@ -163,12 +163,23 @@ func TestChecksSleep(t *testing.T) {
 func TestOutdatedResultsAreNotShown(t *testing.T) {
 	out := Standing{Generation: 2}
 	in := Standing{InPair: true, Generation: 2}
+	after := func(phases ...failover.Phase) Standing {
+		standing := in
+		for _, phase := range phases {
+			s := failover.State{Phase: phase}
+			s.Rec.Generation = 2
+			standing = standing.Next(&s)
+		}
+		return standing
+	}
 	for name, c := range map[string]struct {
 		madeIn, now Standing
 		want        check.State
 	}{
 		"after a rejoin":            {out, in, check.NotChecked},
 		"after a whole failover":    {Standing{InPair: true, Generation: 1}, in, check.NotChecked},
+		"after a lost quorum":       {in, after(failover.Leaderless, failover.Leading), check.NotChecked},
+		"after a leader's transfer": {in, after(failover.Following, failover.Leading), check.Refused},
 		"made in this pair":         {in, in, check.Refused},
 		"while the member is out":   {out, out, check.Refused},
 		"as the member has to stop": {in, out, check.Refused},

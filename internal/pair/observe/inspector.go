@@ -59,6 +59,7 @@ type View struct {
 	Whole      bool
 	Generation uint64
 	Record     RecordSummary
+	Standing   Standing
 	// Locked says that the agent holds etcd's locks right now.
 	Locked bool
 }
