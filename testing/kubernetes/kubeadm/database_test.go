@@ -2,6 +2,7 @@ package kubeadm
 
 import (
 	"flag"
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
@@ -159,4 +160,17 @@ func (c *databaseCluster) play(name string, f siteFault, operator *lab.Machine, 
 	if !c.stock {
 		c.Log(c.acts(c.b, began))
 	}
+	c.Log(c.failoverLog(began))
+}
+
+// failoverLog shows where a pause goes: the first time of each message that the operator and the
+// instances at a have logged in the minute after a fault.
+func (c *databaseCluster) failoverLog(began time.Time) string {
+	stamp := func(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05") }
+	return c.a.Run(fmt.Sprintf(`awk -v from=%s -v to=%s '
+		$1 >= from && $1 <= to && match($0, /"msg":"[^"]*"/) {
+			split(FILENAME, name, "_")
+			line = name[2] " " substr($0, RSTART + 6, RLENGTH - 6)
+			if (!seen[line]++) print substr($1, 12, 10), line
+		}' /var/log/pods/*/manager/*.log /var/log/pods/*/postgres/*.log | sort`, stamp(began), stamp(began.Add(time.Minute))))
 }
