@@ -49,6 +49,20 @@ func pauseAt(node string, commits []commit, since time.Time) time.Duration {
 	return max(longestGap(byClient[node+"/open"], since), longestGap(byClient[node+"/new"], since))
 }
 
+// describePauses lists when each client of a node has had no commit for three seconds or more.
+func describePauses(node string, commits []commit) (pauses []string) {
+	last := map[string]time.Time{}
+	for _, c := range commits {
+		before, known := last[c.client]
+		if gap := c.done.Sub(before); known && gap >= 3*time.Second && strings.HasPrefix(c.client, node+"/") {
+			pauses = append(pauses, fmt.Sprintf("%s from %s for %.1f s", c.client,
+				before.UTC().Format("15:04:05.0"), gap.Seconds()))
+		}
+		last[c.client] = c.done
+	}
+	return pauses
+}
+
 // twoPrimariesFor is how long a server has taken new commits after its successor had acknowledged one.
 func twoPrimariesFor(commits []commit) (longest time.Duration) {
 	var firsts []commit

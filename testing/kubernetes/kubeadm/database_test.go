@@ -152,6 +152,7 @@ func (c *databaseCluster) play(name string, f siteFault, operator *lab.Machine, 
 		row := name + "/primary-at-" + primaries[database].Name
 		c.Logf("FIGURE %s: pause %v, %d of %d commits lost, two primaries for %v, the primary is now at %s",
 			row, pause, lost, len(commits), overlap, primary)
+		c.Logf("pauses of %s: %s", database, strings.Join(describePauses("a", commits), "; "))
 		report(pause.Seconds(), row+"-s")
 		if c.byPage && !c.stock && (lost > 0 || overlap > 0 || primaries[database] == c.a && primary != "a") {
 			c.Errorf("%s: want no loss, one primary at a time, and no failover away from a", row)
@@ -163,14 +164,13 @@ func (c *databaseCluster) play(name string, f siteFault, operator *lab.Machine, 
 	c.Log(c.failoverLog(began))
 }
 
-// failoverLog shows where a pause goes: the first time of each message that the operator and the
-// instances at a have logged in the minute after a fault.
+// failoverLog shows where a pause goes: what the operator and the instances at a have logged since
+// a fault, with each message once in ten seconds.
 func (c *databaseCluster) failoverLog(began time.Time) string {
-	stamp := func(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05") }
-	return c.a.Run(fmt.Sprintf(`awk -v from=%s -v to=%s '
-		$1 >= from && $1 <= to && match($0, /"msg":"[^"]*"/) {
+	return c.a.Run(fmt.Sprintf(`awk -v from=%s '
+		$1 >= from && (match($0, /"message":"[^"]*"/) || match($0, /"msg":"[^"]*"/)) {
 			split(FILENAME, name, "_")
-			line = name[2] " " substr($0, RSTART + 6, RLENGTH - 6)
-			if (!seen[line]++) print substr($1, 12, 10), line
-		}' /var/log/pods/*/manager/*.log /var/log/pods/*/postgres/*.log | sort`, stamp(began), stamp(began.Add(time.Minute))))
+			line = name[2] " " substr($0, RSTART, RLENGTH)
+			if (!seen[substr($1, 1, 18) line]++) print substr($1, 12, 10), line
+		}' /var/log/pods/*/manager/*.log /var/log/pods/*/postgres/*.log | sort`, began.UTC().Format("2006-01-02T15:04:05")))
 }
