@@ -22,6 +22,8 @@ const (
 type prober struct {
 	ready, live probeConn
 	kind        Kind // as the upstream has reported it
+	// noPeerPortAt is ready.opened of the last connection that has proved not to be to a peer port.
+	noPeerPortAt int
 
 	objectReader  objectReader
 	clusterReader clusterReader
@@ -136,7 +138,7 @@ func (p *prober) check(ctx context.Context, req probeRequest) (r probeResult) {
 	case err != nil:
 		r.fail(ctx, err, req.id)
 	case a.status == http.StatusNotFound && isEtcd:
-		r.state, r.detail = p.etcd.readiness(ctx, req.id)
+		p.checkWithoutReadyz(ctx, req.id, &r)
 	default:
 		r.state, r.detail = explainReadyz(a, req.id, p.ready.to)
 	}

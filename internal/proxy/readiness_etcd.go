@@ -1,8 +1,10 @@
 package proxy
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +14,25 @@ import (
 
 	etcdapi "twok/internal/etcd/api"
 )
+
+// checkWithoutReadyz probes an etcd that answers /readyz with 404. A peer port does so too, and that
+// of etcd 3.5 even answers gRPC, so each connection first asks for a route that only it has.
+func (p *prober) checkWithoutReadyz(ctx context.Context, id identity, r *probeResult) {
+	if p.noPeerPortAt != p.ready.opened {
+		a, err := p.ready.get(ctx, id, "/raft/probing", responseLimit)
+		if err != nil {
+			r.fail(ctx, err, id)
+			return
+		}
+		if a.status == http.StatusOK && bytes.Contains(a.body, []byte(`"OK":`)) {
+			r.state = Wrong
+			r.detail = "this is etcd's peer port; clients reach it on its client port (--listen-client-urls)"
+			return
+		}
+		p.noPeerPortAt = p.ready.opened
+	}
+	r.state, r.detail = p.etcd.readiness(ctx, id)
+}
 
 // readiness makes the checks of /readyz by gRPC, for a member that lacks the route: etcd 3.5 with
 // --enable-v2. Its /health would not do, because that appends to the log, passes on a learner, and

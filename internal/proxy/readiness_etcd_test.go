@@ -53,6 +53,20 @@ func TestMembersWithoutReadyz(t *testing.T) {
 	}
 }
 
+// A peer port has no /readyz either.
+func TestPeerPortIsWrong(t *testing.T) {
+	t.Parallel()
+	for _, minor := range lab.Versions() {
+		c := &trio{t, lab.NewNodes(t, minor, 1)}
+		c.start(0)
+		listen := netip.MustParseAddrPort(lab.FreeAddress(t))
+		got := Check(t.Context(), configOf(t, c.members[0].PeerURL), listen).Servers[0]
+		if got.State != Wrong || !strings.Contains(got.Detail, "peer port") {
+			t.Errorf("etcd %s: %+v", minor, got)
+		}
+	}
+}
+
 // As /readyz does, the probe fails on a learner and on a corrupt member, and not on a full one. It
 // appends nothing to the log.
 func TestChecksInPlaceOfReadyz(t *testing.T) {
