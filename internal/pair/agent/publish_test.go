@@ -10,6 +10,7 @@ import (
 	"twok/internal/daemon/check"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
+	"twok/internal/pair/observe"
 	"twok/internal/pair/statefile"
 	"twok/testing/lab"
 )
@@ -111,6 +112,21 @@ func TestChangedCheckIsReportedAtOnce(t *testing.T) {
 	a.status.Store(&before)
 	if !stepAsksForReport() {
 		t.Error("no report after the refusal has ended")
+	}
+}
+
+// The inspector learns of a lost quorum that began and ended while it ran its checks.
+func TestLostQuorumChangesTheStanding(t *testing.T) {
+	a := idleAgent(t)
+	enter := func(phase failover.Phase) observe.Standing {
+		st := a.nextStatus(&failover.State{Phase: phase}, etcdprocess.Process{}, time.Now())
+		a.status.Store(&st)
+		return a.view().Standing
+	}
+	before := enter(failover.Leading)
+	enter(failover.Leaderless)
+	if after := enter(failover.Leading); !before.InPair || !after.InPair || after == before {
+		t.Errorf("%+v before, and %+v after", before, after)
 	}
 }
 
