@@ -165,15 +165,22 @@ func (c *cluster) install(nodes ...*lab.Machine) {
 	c.a.Says("kubeadm token create --print-join-command", 0, "kubeadm join api.example:6443")
 }
 
-// protected waits until the page's check passes on each node.
+// protected waits until the page's check passes on each node, and logs what that has waited for.
 func (c *cluster) protected() {
 	c.Helper()
 	for _, m := range c.members {
-		if out, code := m.Try(pageLine(c, "twok kubeadm check")); code != 0 {
+		since := time.Now()
+		out, code := m.Try(pageLine(c, "twok kubeadm check"))
+		if code != 0 {
 			c.Fatalf("%s is not protected:\n%s", m.Name, out)
+		}
+		if waits := checkWaits.FindAllString(out, -1); waits != nil {
+			c.Logf("%s is protected after %v:\n%s", m.Name, time.Since(since).Round(time.Second), strings.Join(waits, "\n"))
 		}
 	}
 }
+
+var checkWaits = regexp.MustCompile(`(?m)^waiting for these checks.*`)
 
 func (c *cluster) repeat() {
 	c.step("a repeated installation restarts nothing")
