@@ -169,7 +169,7 @@ func (r *round) fenceIsOver(s *subject) bool {
 	if s.loss.Fence.IsUnproved() {
 		return !r.fenceHelps(s) || !s.reach.EverReached
 	}
-	isMoving := r.awaitsSettling(s) ||
+	isMoving := r.awaitsSettling(s) || r.awaitsOtherLoss(s) ||
 		r.awaits(s, addStandIn, stopScheduling, markNode, markPod, deletePod, forcePod, addTaint)
 	mayMove := slices.ContainsFunc(s.pods, r.awaitsScheduler) || slices.ContainsFunc(r.acts,
 		func(a act) bool { return a.node == s.Node && (a.kind == deletePod || a.kind == forcePod) })

@@ -111,6 +111,39 @@ func TestWorkerThatStaysLost(t *testing.T) {
 	w.calm(t)
 }
 
+// N7: a site has two nodes, and only one has pods that move. Kubernetes takes the other for ready.
+func TestSuccessorAvoidsTheOtherLostNode(t *testing.T) {
+	for _, c := range []struct{ host, other string }{{"w", "a"}, {"a", "w"}} {
+		for seed := range uint64(8) {
+			t.Run(fmt.Sprint(c.host, seed), func(t *testing.T) {
+				w := newWorld(seed, "a b w")
+				w.PowerOnCommand = "/on"
+				w.undeploy("recreate", "operated")
+				w.editPod(w.pod("stateful")).Spec.NodeName = c.host
+				w.run(25 * time.Second)
+				w.cut(w.machine("a"))
+				w.cut(w.machine("w"))
+				w.run(70 * time.Second)
+				if !w.runs("stateful", "b") || w.count(startFence) != 1 || !w.machine(c.other).on {
+					t.Errorf("it runs on %v after %d fences", w.hosts("stateful"), w.count(startFence))
+				}
+				w.calm(t)
+			})
+		}
+	}
+}
+
+// N7: a pod waits for no lost node that it cannot be scheduled to.
+func TestSuccessorWaitsForNoTaintedNode(t *testing.T) {
+	w := started("a b w")
+	w.editNode("w").Spec.Taints = []corev1.Taint{{Key: "gpu", Effect: corev1.TaintEffectNoSchedule}}
+	w.cut(w.machine("a"))
+	w.cut(w.machine("w"))
+	if w.run(30 * time.Second); !w.runs("stateful", "b") {
+		t.Error(w.kinds())
+	}
+}
+
 // N5: a command fails and takes effect later, while the link heals at some time.
 func TestPowerOnFollowsALateFence(t *testing.T) {
 	for late := time.Second; late < time.Minute; late += 8 * time.Second {

@@ -46,6 +46,20 @@ func (r *round) canMove(p *corev1.Pod) bool {
 	return moves && r.cluster != nil && r.cluster.WhyNowhereElse(p, r.isGoneNode) == ""
 }
 
+// wouldStrand says whether a pod's successor could be scheduled to another lost node, which only a
+// second fence would free it from. That ends when Kubernetes notices the loss. It may never notice a
+// stalled node.
+func (r *round) wouldStrand(p *corev1.Pod) bool {
+	return r.canMove(p) && slices.ContainsFunc(r.subjects, func(o *subject) bool {
+		return o.isLost() && !o.loss.Stalled && r.cluster.MayGoTo(p, o.Node)
+	})
+}
+
+func (r *round) awaitsOtherLoss(s *subject) bool {
+	return slices.ContainsFunc(s.pods,
+		func(p *corev1.Pod) bool { return !kube.IsTerminating(p) && r.wouldStrand(p) })
+}
+
 func (r *round) actOnProof(s *subject) {
 	if s.loss.Fence != Off || s.atProof == nil {
 		s.atProof = map[types.UID]bool{}

@@ -77,6 +77,8 @@ var refusals = []refusal{
 	{"no-proof", all(needsProof), proposal.lacksProof, ""},
 	{"schedulable", only(deletePod, addTaint), proposal.takesPods, ""},
 	{"cannot-move", only(deletePod), proposal.cannotMove, ""},
+	{"stranded", only(deletePod), proposal.strandsSuccessor,
+		"its successor could be scheduled to another lost node"},
 	{"not-settled", only(forcePod, addTaint), proposal.mayStartPods, ""},
 	{"would-evict", only(markNode), proposal.wouldEvict, "that would affect pods that stay"},
 	{"fence-pending", all(powersOn), proposal.mayGoOff, "a fence command may still take effect"},
@@ -87,8 +89,10 @@ var refusals = []refusal{
 	{"observe", all(changes), proposal.onlyObserves, "the mode is observe"},
 }
 
-// isAboutPod says whether a row can only refuse the stand-in for a single pod.
-func (r *refusal) isAboutPod() bool { return r.covers(addStandIn) && !r.covers(announceFence) }
+// isAboutPod says whether a row can only refuse the stand-in for a single pod, or its deletion.
+func (r *refusal) isAboutPod() bool {
+	return (r.covers(addStandIn) || r.covers(deletePod)) && !r.covers(announceFence)
+}
 
 // byObserver is the last row, so an observer logs only what would otherwise be done.
 var byObserver = &refusals[len(refusals)-1]
@@ -214,12 +218,15 @@ func (p proposal) hadFalseProof() bool { return StateOf(p.s.Node).FalseProof }
 func (p proposal) lacksProof() bool    { return p.s.loss.Fence != Off }
 func (p proposal) cannotMove() bool    { return !p.canMove(p.a.pod()) }
 
+func (p proposal) strandsSuccessor() bool { return p.wouldStrand(p.a.pod()) }
+
 // mayStartPods keeps N7. With the taint, Kubernetes deletes each terminating pod by force.
 func (p proposal) mayStartPods() bool {
 	if p.a.kind == forcePod {
 		return !p.isSettled(p.a.pod())
 	}
-	return p.cluster == nil || p.awaits(p.s, deletePod) || p.awaitsSettling(p.s)
+	return p.cluster == nil || p.awaits(p.s, deletePod) || p.awaitsOtherLoss(p.s) ||
+		p.awaitsSettling(p.s)
 }
 
 // wouldEvict says whether a pod that stays has a toleration that would end during a boot. The node

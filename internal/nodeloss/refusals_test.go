@@ -107,6 +107,11 @@ func TestEachRefusalIsASoleCause(t *testing.T) {
 		"no-proof": {addTaint, "", func(p proposal) { p.s.loss.Fence = Void }},
 		"cannot-move": {deletePod, "stateful",
 			func(p proposal) { p.a.pod().OwnerReferences = nil }},
+		"stranded": {deletePod, "stateful", func(p proposal) {
+			c := p.subjects[2]
+			c.loss = c.nextLoss()
+			c.hasLoss = true
+		}},
 		"not-settled":       {forcePod, "stateful", func(p proposal) { p.began = p.began.Add(-tick) }},
 		"would-evict":       {markNode, "", func(p proposal) { p.s.pods[1].Spec.Tolerations = nil }},
 		"fence-pending":     {announcePowerOn, "", func(p proposal) { p.s.loss.Pending = true }},

@@ -62,6 +62,13 @@ func (c *Cluster) WhyNowhereElse(pod *corev1.Pod, gone func(*corev1.Node) bool) 
 	return why
 }
 
+// MayGoTo says whether the scheduler may choose a node for a pod's successor. It ignores what
+// depends on other pods, which can change before the scheduler decides.
+func (c *Cluster) MayGoTo(pod *corev1.Pod, n *corev1.Node) bool {
+	t := trial{c, pod, func(*corev1.Node) bool { return false }}
+	return t.isUp(n) && t.hasVolumes(n) && t.tolerates(n) && t.selects(n)
+}
+
 // WhyNoStandIns places the stand-ins for the pods of one node, one after the other. It says for
 // each pod why no node would run its stand-in, or nothing.
 func (c *Cluster) WhyNoStandIns(node string, gone func(*corev1.Node) bool) map[string]string {

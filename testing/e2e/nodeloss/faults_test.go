@@ -34,6 +34,7 @@ var mutants = []mutant{
 	{"left-alone", "Fence", "forbidden: mark never"},
 	{"no-proof", "Fence", "forbidden: delete db"},
 	{"cannot-move", "Fence", "forbidden: delete local"},
+	{"stranded", "OtherLostNode", "forbidden: delete db"},
 	{"not-settled", "Fence", "not 2 s after a graceful deletion"},
 	{"would-evict", "Fence", "forbidden: mark-node w"},
 	{"stale-apiserver", "Fence", "forbidden: power-on w"},

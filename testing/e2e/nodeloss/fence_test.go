@@ -14,7 +14,8 @@ func TestFence(t *testing.T) {
 	w := s.machines["w"]
 	s.settings.PowerOnCommand = s.script("on")
 	s.deploy(s.withVolume(db, "a, b"), s.withVolume(stateful("local", "a"), "a"), bare, hostPath,
-		operated, app{name: "recreate", workload: "strategy: {type: Recreate}"}, stateful("queue", "w"),
+		operated, app{name: "recreate", workload: "strategy: {type: Recreate}"},
+		s.withVolume(stateful("queue", "w"), "w, b"),
 		app{name: "never", kind: "StatefulSet", home: "w", labels: "twok/failover: never"})
 	s.forbid(deletions, "local|bare|hostpath")
 	s.forbid(changes, "never")
@@ -49,6 +50,25 @@ func TestFence(t *testing.T) {
 		t.Errorf("%d fences of a, %d power-ons of w, %+v",
 			s.a.fence.runs(), w.switchOn.runs(), s.a.state())
 	}
+}
+
+// N7: a is not fenced, and the scheduler takes it for ready until the node controller notices.
+func TestOtherLostNode(t *testing.T) {
+	s := newScenario(t, "w")
+	w := s.machines["w"]
+	s.deploy(stateful("db", "w"))
+	s.forbid("fence", "a")
+	lift := s.forbid(deletions+"|out-of-service", "db|w")
+	s.start()
+	s.loseSite()
+	w.fence.exits(0)
+	s.awaitRefusal(w, "delete-pod", "stranded")
+	s.awaitRounds(2)
+
+	lift()
+	s.a.setReady("Unknown")
+	s.awaitMoved("db")
+	s.await("out-of-service", "w")
 }
 
 // N5.
