@@ -125,7 +125,10 @@ func TestSuccessorAvoidsTheOtherLostNode(t *testing.T) {
 				w.cut(w.machine("w"))
 				w.run(70 * time.Second)
 				if !w.runs("stateful", "b") || w.count(startFence) != 1 || !w.machine(c.other).on {
-					t.Errorf("it runs on %v after %d fences", w.hosts("stateful"), w.count(startFence))
+					t.Fatalf("it runs on %v after %d fences", w.hosts("stateful"), w.count(startFence))
+				}
+				if w.acts[addTaint][0].Before(w.acts[deletePod][0]) {
+					t.Error("the taint lets Kubernetes delete the pod by force at once")
 				}
 				w.calm(t)
 			})

@@ -47,8 +47,8 @@ func (r *round) canMove(p *corev1.Pod) bool {
 }
 
 // wouldStrand says whether a pod's successor could be scheduled to another lost node, which only a
-// second fence would free it from. That ends when Kubernetes notices the loss. It may never notice a
-// stalled node.
+// second fence would free it from. That ends when Kubernetes notices the loss. It may never
+// notice a stalled node.
 func (r *round) wouldStrand(p *corev1.Pod) bool {
 	return r.canMove(p) && slices.ContainsFunc(r.subjects, func(o *subject) bool {
 		return o.isLost() && !o.loss.Stalled && r.cluster.MayGoTo(p, o.Node)
