@@ -76,6 +76,7 @@ type nodeHistory struct {
 	// its taint, and its successor would be too.
 	atProof    map[types.UID]bool
 	askedSince time.Time // when an open suspicion was first seen
+	heldAt     time.Time // when a pod has last had to wait for the loss of another node
 	lasting
 }
 

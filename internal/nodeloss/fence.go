@@ -173,5 +173,6 @@ func (r *round) fenceIsOver(s *subject) bool {
 		r.awaits(s, addStandIn, stopScheduling, markNode, markPod, deletePod, forcePod, addTaint)
 	mayMove := slices.ContainsFunc(s.pods, r.awaitsScheduler) || slices.ContainsFunc(r.acts,
 		func(a act) bool { return a.node == s.Node && (a.kind == deletePod || a.kind == forcePod) })
-	return s.loss.Fence == Off && !isMoving && (!mayMove || r.sinceStep(s) >= deletionPatience)
+	triedFor := min(r.sinceStep(s), r.at.Sub(s.heldAt))
+	return s.loss.Fence == Off && !isMoving && (!mayMove || triedFor >= deletionPatience)
 }

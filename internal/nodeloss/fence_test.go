@@ -1,6 +1,7 @@
 package nodeloss
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -113,26 +114,65 @@ func TestWorkerThatStaysLost(t *testing.T) {
 
 // N7: a site has two nodes, and only one has pods that move. Kubernetes takes the other for ready.
 func TestSuccessorAvoidsTheOtherLostNode(t *testing.T) {
-	for _, c := range []struct{ host, other string }{{"w", "a"}, {"a", "w"}} {
+	for name, c := range map[string]struct {
+		host    string
+		prepare func(*world)
+	}{
+		"on the worker":             {"w", func(*world) {}},
+		"on the control-plane node": {"a", func(*world) {}},
+		"the worker gets no verdict": {"a", func(w *world) {
+			w.cut(w.machine("w"))
+			w.run(15 * time.Second)
+		}},
+		"the pod is deleted by hand": {"w", func(w *world) {
+			w.after(25*time.Second, func() { w.terminate(w.pod("stateful")) })
+		}},
+	} {
 		for seed := range uint64(8) {
-			t.Run(fmt.Sprint(c.host, seed), func(t *testing.T) {
+			t.Run(fmt.Sprint(name, " ", seed), func(t *testing.T) {
 				w := newWorld(seed, "a b w")
 				w.PowerOnCommand = "/on"
 				w.undeploy("recreate", "operated")
 				w.editPod(w.pod("stateful")).Spec.NodeName = c.host
 				w.run(25 * time.Second)
+				c.prepare(w)
 				w.cut(w.machine("a"))
 				w.cut(w.machine("w"))
 				w.run(70 * time.Second)
-				if !w.runs("stateful", "b") || w.count(startFence) != 1 || !w.machine(c.other).on {
+				if !w.runs("stateful", "b") || w.count(startFence) != 1 {
 					t.Fatalf("it runs on %v after %d fences", w.hosts("stateful"), w.count(startFence))
 				}
-				if w.acts[addTaint][0].Before(w.acts[deletePod][0]) {
+				if w.count(deletePod) > 0 && w.acts[addTaint][0].Before(w.acts[deletePod][0]) {
 					t.Error("the taint lets Kubernetes delete the pod by force at once")
 				}
 				w.calm(t)
 			})
 		}
+	}
+}
+
+// N7: Kubernetes never marks a node behind a firewall, so a pod waits only for its next write.
+func TestSuccessorWaitsForNoNodeThatWrites(t *testing.T) {
+	w := started("a b w")
+	w.blocked[[2]string{"b", "w"}] = true
+	w.cut(w.machine("a"))
+	if w.run(40 * time.Second); w.runs("stateful", "a") || len(w.hosts("stateful")) != 1 {
+		t.Error(w.kinds())
+	}
+}
+
+// The wait for another node leaves a deletion that admission rejects its whole time.
+func TestProofOutlastsTheWait(t *testing.T) {
+	p := permitted(announcePowerOn, "")
+	p.s.step.Since = p.at.Add(-2 * deletionPatience)
+	deletion := act{kind: deletePod, node: p.s.Node, object: p.s.pods[0]}
+	p.acts = append(p.acts, deletion)
+	p.rejected = map[actKey]error{deletion.key(): errors.New("a webhook is down")}
+	if !p.fenceIsOver(p.s) {
+		t.Error("the proof is kept without a wait")
+	}
+	if p.s.heldAt = p.at.Add(-time.Second); p.fenceIsOver(p.s) {
+		t.Error("the proof is given up a second after the wait")
 	}
 }
 

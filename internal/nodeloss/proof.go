@@ -46,18 +46,20 @@ func (r *round) canMove(p *corev1.Pod) bool {
 	return moves && r.cluster != nil && r.cluster.WhyNowhereElse(p, r.isGoneNode) == ""
 }
 
-// wouldStrand says whether a pod's successor could be scheduled to another lost node, which only a
-// second fence would free it from. That ends when Kubernetes notices the loss. It may never
-// notice a stalled node.
-func (r *round) wouldStrand(p *corev1.Pod) bool {
-	return r.canMove(p) && slices.ContainsFunc(r.subjects, func(o *subject) bool {
-		return o.isLost() && !o.loss.Stalled && r.cluster.MayGoTo(p, o.Node)
+// wouldStrand says whether the successor of a fenced node's pod could be scheduled to another node
+// that is down. That ends in any case: either that node writes, or Kubernetes marks it not ready.
+func (r *round) wouldStrand(s *subject, p *corev1.Pod) bool {
+	hasSuccessor := r.canMove(p) ||
+		kube.IsTerminating(p) && r.catalog.TreatmentOf(p).Way != placement.Replaced
+	return hasSuccessor && r.cluster != nil && slices.ContainsFunc(r.subjects, func(o *subject) bool {
+		wroteSinceProof := o.nodeHistory.sign.Since.After(s.step.Since)
+		isDown := o.isLost() && !o.loss.Stalled || r.isGone(o.Name) && !wroteSinceProof
+		return isDown && r.cluster.MayGoTo(p, o.Node)
 	})
 }
 
 func (r *round) awaitsOtherLoss(s *subject) bool {
-	return slices.ContainsFunc(s.pods,
-		func(p *corev1.Pod) bool { return !kube.IsTerminating(p) && r.wouldStrand(p) })
+	return slices.ContainsFunc(s.pods, func(p *corev1.Pod) bool { return r.wouldStrand(s, p) })
 }
 
 func (r *round) actOnProof(s *subject) {
@@ -66,6 +68,9 @@ func (r *round) actOnProof(s *subject) {
 		for _, p := range s.pods {
 			s.atProof[p.UID] = true
 		}
+	}
+	if s.loss.Fence == Off && r.awaitsOtherLoss(s) {
+		s.heldAt = r.at
 	}
 	if !kube.HasTaint(s.Node, placement.LostTaint.Key) {
 		r.propose(s,

@@ -77,7 +77,7 @@ var refusals = []refusal{
 	{"no-proof", all(needsProof), proposal.lacksProof, ""},
 	{"schedulable", only(deletePod, addTaint), proposal.takesPods, ""},
 	{"cannot-move", only(deletePod), proposal.cannotMove, ""},
-	{"stranded", only(deletePod), proposal.strandsSuccessor,
+	{"stranded", only(deletePod, forcePod), proposal.strandsSuccessor,
 		"its successor could be scheduled to another lost node"},
 	{"not-settled", only(forcePod, addTaint), proposal.mayStartPods, ""},
 	{"would-evict", only(markNode), proposal.wouldEvict, "that would affect pods that stay"},
@@ -218,7 +218,7 @@ func (p proposal) hadFalseProof() bool { return StateOf(p.s.Node).FalseProof }
 func (p proposal) lacksProof() bool    { return p.s.loss.Fence != Off }
 func (p proposal) cannotMove() bool    { return !p.canMove(p.a.pod()) }
 
-func (p proposal) strandsSuccessor() bool { return p.wouldStrand(p.a.pod()) }
+func (p proposal) strandsSuccessor() bool { return p.wouldStrand(p.s, p.a.pod()) }
 
 // mayStartPods keeps N7. With the taint, Kubernetes deletes each terminating pod by force.
 func (p proposal) mayStartPods() bool {
