@@ -76,7 +76,7 @@ type nodeHistory struct {
 	// its taint, and its successor would be too.
 	atProof    map[types.UID]bool
 	askedSince time.Time // when an open suspicion was first seen
-	heldAt     time.Time // when a pod has last had to wait for the loss of another node
+	heldAt     time.Time // when a pod last waited for Kubernetes to mark another node not ready
 	lasting
 }
 

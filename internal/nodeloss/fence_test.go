@@ -161,7 +161,23 @@ func TestSuccessorWaitsForNoNodeThatWrites(t *testing.T) {
 	}
 }
 
-// The wait for another node leaves a deletion that admission rejects its whole time.
+// N7: a watcher that has just started has not read the other nodes' pods yet.
+func TestNoForcedDeletionWithoutTheCensus(t *testing.T) {
+	p := permitted(forcePod, "stateful")
+	p.a.pod().DeletionTimestamp = new(p.a.pod().CreationTimestamp)
+	p.cluster = nil
+	if p.strandsSuccessor() {
+		t.Error("it waits although no other node is down")
+	}
+	c := p.subjects[2]
+	c.loss = c.nextLoss()
+	c.hasLoss = true
+	if !p.strandsSuccessor() {
+		t.Error("it does not wait for a lost node")
+	}
+}
+
+// A deletion that admission rejects is retried for deletionPatience after the wait has ended.
 func TestProofOutlastsTheWait(t *testing.T) {
 	p := permitted(announcePowerOn, "")
 	p.s.step.Since = p.at.Add(-2 * deletionPatience)

@@ -51,10 +51,10 @@ func (r *round) canMove(p *corev1.Pod) bool {
 func (r *round) wouldStrand(s *subject, p *corev1.Pod) bool {
 	hasSuccessor := r.canMove(p) ||
 		kube.IsTerminating(p) && r.catalog.TreatmentOf(p).Way != placement.Replaced
-	return hasSuccessor && r.cluster != nil && slices.ContainsFunc(r.subjects, func(o *subject) bool {
+	return hasSuccessor && slices.ContainsFunc(r.subjects, func(o *subject) bool {
 		wroteSinceProof := o.nodeHistory.sign.Since.After(s.step.Since)
 		isDown := o.isLost() && !o.loss.Stalled || r.isGone(o.Name) && !wroteSinceProof
-		return isDown && r.cluster.MayGoTo(p, o.Node)
+		return o != s && isDown && (r.cluster == nil || r.cluster.MayGoTo(p, o.Node))
 	})
 }
 

@@ -78,7 +78,7 @@ var refusals = []refusal{
 	{"schedulable", only(deletePod, addTaint), proposal.takesPods, ""},
 	{"cannot-move", only(deletePod), proposal.cannotMove, ""},
 	{"stranded", only(deletePod, forcePod), proposal.strandsSuccessor,
-		"its successor could be scheduled to another lost node"},
+		"its replacement could be scheduled to another lost node"},
 	{"not-settled", only(forcePod, addTaint), proposal.mayStartPods, ""},
 	{"would-evict", only(markNode), proposal.wouldEvict, "that would affect pods that stay"},
 	{"fence-pending", all(powersOn), proposal.mayGoOff, "a fence command may still take effect"},

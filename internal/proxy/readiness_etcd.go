@@ -16,7 +16,7 @@ import (
 )
 
 // checkWithoutReadyz probes an etcd that answers /readyz with 404. A peer port does so too, and
-// that of etcd 3.5 even answers gRPC, so each connection first asks for a route that only it has.
+// that of etcd 3.5 even answers gRPC, so each connection first asks for a peer route.
 func (p *prober) checkWithoutReadyz(ctx context.Context, id identity, r *probeResult) {
 	if p.noPeerPortAt != p.ready.opened {
 		a, err := p.ready.get(ctx, id, "/raft/probing", responseLimit)
