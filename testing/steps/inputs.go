@@ -39,7 +39,8 @@ var (
 	onlyForModels = regexp.MustCompile(`^(testing/model|internal/pair/failover/testdata)/`)
 	modelPackages = []string{"./internal/pair/failover", "./testing/model/...", "./walsurgery",
 		"./arbiter", "./testing/tools/surgeon"}
-	besideModels = regexp.MustCompile(`^(go\.(mod|sum)$|testing/tools/|docs/design/)`)
+	besideModels = regexp.MustCompile(
+		`^(go\.(mod|sum)$|testing/tools/|docs/design/(protocol|rules)\.md$)`)
 )
 
 // reads returns the test for a file of the scope.

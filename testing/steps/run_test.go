@@ -133,6 +133,7 @@ func TestModelsReadWhatTheyImport(t *testing.T) {
 	}
 	for file, want := range map[string]bool{"go.sum": true, "arbiter/record.go": true,
 		"internal/pair/failover/testdata/script/new": true, "testing/model/mutants/rules.txt": true,
+		"docs/design/protocol.md": true, "docs/design/rules.md": true, "docs/design/node-loss.md": false,
 		"testing/lab/etcd.go": true, "internal/nodeloss/decide.go": false, "README.md": false} {
 		if reads(file) != want {
 			t.Errorf("%s: want %t", file, want)
