@@ -46,6 +46,7 @@ func TestApplicationsOnThreeSites(t *testing.T) {
 	c.losesNoNode("a partial partition", func() { c.cut("a w", "b") })
 	c.losesNoNode("a crash of etcd", func() { c.b.Run("pkill -9 -x etcd") })
 	c.losesNoNode("a worker that is cut off alone", func() { c.cut("w", allSites) })
+	c.moveEtcdLeader(c.a) // the partial partition has moved it away
 	c.loseSite("is cut off with its worker", c.b, func(m *lab.Machine) { c.cut(m.Name, "b c third") }, c.a, c.w)
 	c.startLate(c.b)
 	c.auditStatefulSet()
