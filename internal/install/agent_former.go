@@ -15,7 +15,7 @@ import (
 	"twok/internal/ui"
 )
 
-// This file is about the arbiter that --join leaves. The agent keeps its access, so that it can
+// This file is about the arbiter that a pair leaves. The agent keeps its access, so that it can
 // retire the record there (P3).
 
 // formerFiles are the settings that have a twin with the prefix "former-".
@@ -27,14 +27,49 @@ func (in *installation) keepFormerArbiter() error {
 	if err != nil || in.isGiven("former-arbiter") {
 		return err
 	}
-	get := func(flag string) string { return in.service.value(installed, flag) }
-	url := stores.Normalize(get("arbiter"))
-	if !strings.HasPrefix(url, "http") || get("arbiter-user") != "" || get("arbiter-cert-file") != "" {
+	url := stores.Normalize(in.service.value(installed, "arbiter"))
+	if !strings.HasPrefix(url, "http") || in.hasArbiterLogin(installed) {
 		return nil
 	}
 	in.Settings.Set(setting.Variable("former-arbiter"), url)
+	in.keepFormerFiles(installed)
+	return nil
+}
+
+// acceptFormerArbiter makes sure that the agent can open a given --former-arbiter. The agent would
+// not report a failure, and this installation deletes the credentials that no setting names.
+func (in *installation) acceptFormerArbiter() error {
+	if !in.isGiven("former-arbiter") || in.get("former-arbiter") == "" {
+		return nil
+	}
+	installed, err := systemd.ReadSettings(in.service.SettingsFile)
+	if err != nil {
+		return err
+	}
+	url := stores.Normalize(in.get("former-arbiter"))
+	isInstalled := url == stores.Normalize(in.service.value(installed, "arbiter"))
+	if stores.CloudVariables(schemeOf(url)) != nil || isInstalled && in.hasArbiterLogin(installed) {
+		return ui.Hint(ui.UsageError("--former-arbiter: the agent cannot keep that store's credentials"),
+			"keep a copy of them, and omit the flag; when the store responds, retire its record with "+
+				"twok arbiter init --rebind --old-arbiter: docs/tasks/move-store.md#the-old-record")
+	}
+	if isInstalled {
+		in.keepFormerFiles(installed)
+	}
+	return nil
+}
+
+// hasArbiterLogin says whether these settings have credentials that formerFiles do not cover.
+func (in *installation) hasArbiterLogin(s *systemd.Settings) bool {
+	return in.service.value(s, "arbiter-user") != "" || in.service.value(s, "arbiter-cert-file") != ""
+}
+
+func (in *installation) keepFormerFiles(installed *systemd.Settings) {
 	for _, flag := range formerFiles {
-		path, variable := get(flag), setting.Variable(flag)
+		if in.isGiven("former-" + flag) {
+			continue
+		}
+		path, variable := in.service.value(installed, flag), setting.Variable(flag)
 		// Only the files that are about to be replaced are copied: see provideFiles.
 		if path != in.service.copyPath(variable) {
 			in.Settings.Set(setting.Variable("former-"+flag), path)
@@ -49,7 +84,6 @@ func (in *installation) keepFormerArbiter() error {
 		s, _ := secrecy(variable)
 		in.addFile("former-"+flag, systemd.File{Data: data, Secrecy: s, From: path})
 	}
-	return nil
 }
 
 // mayReuseRetired lets a pair move back to an arbiter. A member that has never left it was probably

@@ -25,7 +25,7 @@ func (in *installation) prepareStore() error {
 		in.reviewSessionToken()
 	}
 	return errors.Join(in.dropServerAccess(scheme), in.storeCloudCredentials(scheme),
-		in.dropStoreVariables(scheme), in.restoreProxy())
+		in.dropStoreVariables(scheme), in.restoreProxy(), in.acceptFormerArbiter())
 }
 
 // dropServerAccess is for a move from a server to an object store, which would refuse the former

@@ -1,0 +1,55 @@
+package install
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"twok/internal/daemon/setting"
+	"twok/internal/install/systemd"
+	"twok/internal/ui"
+)
+
+func TestAGivenFormerArbiterKeepsItsAccessOrIsRefused(t *testing.T) {
+	for _, c := range []struct {
+		from, flag, more string
+		refused          bool
+	}{
+		{"https://h/p", "arbiter-token-file", "", false},
+		{"https://h/p/", "arbiter-ca-file", "", false},
+		{"etcd://h:2379/p", "arbiter-ca-file", "", false},
+		{"https://h/p", "arbiter-password-file", "TWOK_ARBITER_USER=u", true},
+		{"etcd://h:2379/p", "arbiter-cert-file", "", true},
+		{"gs://b/p", "arbiter-credentials-file", "", true},
+		{"azblob://c/p", "arbiter-credentials-file", "", true},
+	} {
+		in, _ := reinstalling(t)
+		variable := setting.Variable(c.flag)
+		file := in.service.copyPath(variable)
+		noError(t, os.WriteFile(file, []byte("SECRET"), 0o600))
+		installed := "TWOK_ARBITER=" + c.from + "\n" + variable + "=" + file + "\n" + c.more
+		noError(t, os.WriteFile(in.service.SettingsFile, []byte(installed), 0o600))
+		former := setting.Text(new(string), "former-arbiter", "")
+		noError(t, former.Offer("the test", c.from))
+		in.service.plan = nil // it would look for etcd
+		in.options.RunAs = "root"
+		in.options.Values = map[string]string{"arbiter": "s3://b/p"}
+		in.options.Settings = setting.Set{former}
+
+		err := in.prepare(t.Context())
+		if c.refused {
+			if ui.CodeOf(err) != ui.ExitUsage || !strings.Contains(ui.HintOf(err), "--old-arbiter") {
+				t.Errorf("%+v: %v", c, err)
+			}
+			continue
+		}
+		noError(t, err)
+		isCopy := func(f systemd.File) bool {
+			return f.Path == in.get("former-"+c.flag) && string(f.Data) == "SECRET"
+		}
+		if !slices.ContainsFunc(in.Files, isCopy) || !slices.Equal(in.Obsolete, []string{file}) {
+			t.Errorf("%+v: deletes %q, keeps %q", c, in.Obsolete, in.Settings.Environ())
+		}
+	}
+}
