@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -41,8 +42,7 @@ func checkAgent(ctx context.Context, in *installation, trial *systemd.Trial) err
 	all := len(report.Checks)
 	report.Checks = in.checksForMove(ctx, report.Checks)
 	if len(report.Checks) < all && len(check.Names(report.Checks, check.Refused)) == 0 {
-		_, err := fmt.Fprintln(w, "the arbiter has passed its probe")
-		return err
+		return in.showBriefly(report.Checks, "the arbiter has passed its probe")
 	}
 	if err := in.showChecks(report.Taken, report.Checks); err != nil {
 		return err
@@ -71,6 +71,22 @@ func checkAgent(ctx context.Context, in *installation, trial *systemd.Trial) err
 	}
 	return ui.Hint(in.options.Confirm(ctx, "confirm that etcd is restarted after every exit"),
 		"let a service manager restart etcd, or let the agent supervise it: docs/install.md")
+}
+
+func (in *installation) showChecks(taken []etcdsettings.Setting, rs []check.Result) error {
+	if in.options.Stage != InPair && len(check.Names(rs, check.Refused)) == 0 {
+		return in.showBriefly(rs, "the agent's checks have passed")
+	}
+	w := in.options.Log
+	return errors.Join(etcdsettings.Show(w, taken), preflight.Show(w, rs))
+}
+
+// showBriefly is for a pair that grows or moves, where it is too early to say whether the member
+// can be armed.
+func (in *installation) showBriefly(rs []check.Result, summary string) error {
+	warnings := preflight.WarningsText(in.options.Stage.lasting(rs))
+	_, err := fmt.Fprintln(in.options.Log, warnings+summary)
+	return err
 }
 
 // AgentHealth asks the agent of this machine for its /health, at the address where it listens.

@@ -3,14 +3,12 @@ package install
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"slices"
 
 	"twok/arbiter"
 	"twok/internal/daemon/check"
 	etcdprocess "twok/internal/etcd/process"
-	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/pair/preflight"
 	"twok/internal/pair/stores"
 )
@@ -47,15 +45,11 @@ func (s Stage) relevant(all []check.Result) []check.Result {
 	})
 }
 
-// showChecks is brief while a pair grows, because most warnings are about what is about to change.
-// twok status shows those that stay.
-func (in *installation) showChecks(taken []etcdsettings.Setting, rs []check.Result) error {
-	w := in.options.Log
-	if in.options.Stage != InPair && len(check.Names(rs, check.Refused)) == 0 {
-		_, err := fmt.Fprintln(w, "the agent's checks have passed")
-		return err
-	}
-	return errors.Join(etcdsettings.Show(w, taken), preflight.Show(w, rs))
+// lasting leaves out the results that are about to change, because the pair is still growing.
+func (s Stage) lasting(all []check.Result) []check.Result {
+	return slices.DeleteFunc(slices.Clone(all), func(r check.Result) bool {
+		return s != InPair && preflight.Is(r.Name, preflight.OfPair|preflight.SetByGrowth)
+	})
 }
 
 // FindEtcd finds the etcd that runs here. Its Unit is empty unless that unit has started it.

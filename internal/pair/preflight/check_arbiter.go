@@ -23,6 +23,9 @@ func checkArbiterProbe(f *Facts) check.Result {
 	}
 	advice := a.Report.ExpiryAdvice(f.Now)
 	for _, x := range a.Report.Advice {
+		if f.Running {
+			x.Remedy += "; the agent checks the store again only when it restarts"
+		}
 		// A running agent only logs the rest, because it cannot see a lifecycle rule that settles it.
 		if x.Unsafe || !f.Running {
 			advice = append(advice, x)

@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"strings"
 	"testing"
 
 	"twok/arbiter"
@@ -26,7 +27,7 @@ func TestARunningAgentWarnsOfAnUnsafeStore(t *testing.T) {
 	f := fit()
 	f.Running = true
 	f.Arbiter.Report.Advice = []arbiter.Advice{{What: "replicated", Unsafe: true}}
-	if r := checkArbiterProbe(f); r.State == check.Refused || r.State == check.OK {
+	if r := checkArbiterProbe(f); r.State != check.Warning || !strings.Contains(r.Remedy, "when it restarts") {
 		t.Errorf("%+v", r)
 	}
 }

@@ -15,20 +15,9 @@ import (
 // to choose --takeover and --claim-after.
 func Show(w io.Writer, rs []check.Result) error {
 	var b strings.Builder
-	for _, group := range []struct {
-		state check.State
-		title string
-	}{{check.Refused, "REFUSED"}, {check.Warning, "WARNING"}, {check.NotChecked, "NOT CHECKED"}} {
-		for _, r := range rs {
-			if r.State != group.state || r.After != "" {
-				continue
-			}
-			fmt.Fprintf(&b, "%s  %s\n", group.title, r.Name)
-			b.WriteString(ui.Wrap("  seen:  ", r.Detail))
-			b.WriteString(ui.Wrap("  to do: ", r.Remedy))
-			b.WriteByte('\n')
-		}
-	}
+	b.WriteString(paragraphs(rs, check.Refused, "REFUSED"))
+	b.WriteString(WarningsText(rs))
+	b.WriteString(paragraphs(rs, check.NotChecked, "NOT CHECKED"))
 	var firsts []string
 	for _, r := range rs {
 		if r.After != "" && !slices.Contains(firsts, r.After) {
@@ -64,4 +53,21 @@ func Show(w io.Writer, rs []check.Result) error {
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+// WarningsText is the part of Show that has the warnings.
+func WarningsText(rs []check.Result) string { return paragraphs(rs, check.Warning, "WARNING") }
+
+func paragraphs(rs []check.Result, state check.State, title string) string {
+	var b strings.Builder
+	for _, r := range rs {
+		if r.State != state || r.After != "" {
+			continue
+		}
+		fmt.Fprintf(&b, "%s  %s\n", title, r.Name)
+		b.WriteString(ui.Wrap("  seen:  ", r.Detail))
+		b.WriteString(ui.Wrap("  to do: ", r.Remedy))
+		b.WriteByte('\n')
+	}
+	return b.String()
 }

@@ -22,6 +22,7 @@ const (
 	Urgent                               // its warning can mean two writers
 	SetByDropIn                          // passes once etcd's unit has twok's drop-in
 	RefusedUntilDropIn                   // at most warns once etcd's unit has that drop-in
+	SetByGrowth                          // is about settings of etcd that twok pair changes
 
 	ofFiles        // sees nothing on a disk that has failed, or in a closed data directory
 	ofProcess      // needs etcd's process, which is found by its database

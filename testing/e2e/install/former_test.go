@@ -27,7 +27,7 @@ func TestFormerArbiter(t *testing.T) {
 		said = p.a.Says(strings.Replace(joinNew, join, join+" --print", 1), 0,
 			"TWOK_FORMER_ARBITER=https://arbiter.example:7379/my-pair")
 	})
-	said += p.a.Says(joinNew, 0, "leads alone")
+	said += p.a.Says(joinNew, 0, "leads alone", "the store is on the host of this member")
 	p.a.Says("stat -c '%n %a %U' /etc/twok/*", 0, "former-arbiter-token 600 etcd", "former-arbiter-ca.crt 644 root")
 	said += p.a.Says(joinNew, 0, "nothing had to be changed")
 
