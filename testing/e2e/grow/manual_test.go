@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"twok/testing/lab"
+	"twok/testing/lab/network"
 )
 
 // docs/tasks/new-etcd.md as printed. Only the download is replaced.
@@ -52,4 +53,44 @@ func TestFromNothing(t *testing.T) {
 		m.Says(printed("put hello"), 0, "OK")
 	}
 	w.failOver(w.b, w.a)
+}
+
+// README's first path: from a package's etcd to docs/tasks/rehearse.md, with its notifications.
+func TestFromOneEtcdToARehearsal(t *testing.T) {
+	w := newDefaults(t, "3.6")
+	w.says(w.a, "twok pair init", 1, "--insecure")
+	w.says(w.b, w.says(w.a, initAnyway, 0), 0, "The pair is protected")
+	w.startWriter()
+
+	listener, err := w.net.Listen("third", w.net.Host("third")+":8099")
+	w.must(err)
+	hook := lab.NewWebhook(t, listener)
+	for _, m := range w.members() {
+		m.Says("twok status", 0)
+		m.Says("twok service install proxy --listen 127.0.0.1:7479 --servers "+w.url(w.a)+","+w.url(w.b), 0)
+		m.Run("echo " + hook.URL + " | tee webhook.txt heartbeat.txt")
+		m.Says(lab.ManualCommands(t, "tasks/notifications.md", "webhook.txt"), 0, "accepted")
+		hook.Await(t, "test", "")
+	}
+
+	const put = "etcdctl --endpoints 127.0.0.1:7479 put key value"
+	for _, m := range w.members() {
+		m.Says("twok drain "+m.Name, 0)
+		m.Says(put, 0)
+		m.Says("twok undrain", 0)
+		m.Says("twok status", 0)
+	}
+	if got := hook.Unread(); len(got) > 0 {
+		t.Errorf("the member drains have sent %v", got)
+	}
+
+	w.a.Says("twok status", 0, "partitions now, a takes over")
+	w.must(w.net.Set(network.Both("a", "b", network.All)...))
+	hook.Await(t, "took-over", "a")
+	w.a.Says("twok status", 1)
+	w.a.Eventually(put)
+	w.must(w.net.Set())
+	hook.Await(t, "protected", "a")
+	w.b.Says("twok status", 0)
+	w.audit(w.members()...)
 }
