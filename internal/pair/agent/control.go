@@ -29,7 +29,7 @@ func (a *Agent) serveControl(ctx context.Context, dir fs.FileInfo) {
 	})
 	mux.HandleFunc("POST "+control.RejoinRoute, func(_ http.ResponseWriter, r *http.Request) {
 		if a.cfg().Mode == daemon.Enforce {
-			a.starts.awaitRejoin(r.Context())
+			a.starts.awaitRejoin(r.Context(), a.cfg().Etcd.Process)
 		}
 	})
 	mux.HandleFunc("POST "+control.HandOverRoute, func(w http.ResponseWriter, r *http.Request) {
@@ -192,7 +192,6 @@ func rejoining(s *failover.State) bool {
 }
 
 func rejoinUnderWay(s *failover.State) bool {
-	// systemd restarts an etcd that has died only when the hook has returned.
 	if !s.Obs.Running || !s.Phase.Rejoins() {
 		return false
 	}
@@ -201,16 +200,24 @@ func rejoinUnderWay(s *failover.State) bool {
 
 // awaitRejoin returns when the member is a voter again. etcd tells systemd that it is ready while
 // it is still a learner, which refuses most requests.
-func (a *announcedStarts) awaitRejoin(ctx context.Context) {
+func (a *announcedStarts) awaitRejoin(ctx context.Context, etcd func() etcdprocess.Process) {
 	ctx, cancel := context.WithTimeout(ctx, RejoinHookTimeout)
 	defer cancel()
 	lastProgress := time.Now()
 	for !a.rejoinDone.Load() && time.Since(lastProgress) < HookTimeout {
-		if !daemon.Sleep(ctx, 20*time.Millisecond) {
+		if a.hasEnded(etcd()) || !daemon.Sleep(ctx, 20*time.Millisecond) {
 			return
 		}
 		if a.rejoinUnderWay.Load() {
 			lastProgress = time.Now()
 		}
 	}
+}
+
+// hasEnded says whether the etcd of the last announced start has exited. systemd starts the next
+// one only when the hook has returned.
+func (a *announcedStarts) hasEnded(p etcdprocess.Process) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return !a.answered.IsZero() && !p.Running && p.Ended.After(a.answered)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"twok/arbiter"
+	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
 )
 
@@ -20,7 +21,7 @@ func TestAwaitRejoin(t *testing.T) {
 	}{
 		"a large database":     {failover.CatchingUp, failover.CatchingUpLog, true, slow, slow},
 		"it never catches up":  {failover.CatchingUp, failover.CatchingUpLog, true, time.Hour, RejoinHookTimeout},
-		"the learner has died": {failover.CatchingUp, failover.CatchingUpLog, false, time.Hour, HookTimeout},
+		"etcd was never seen":  {failover.CatchingUp, failover.CatchingUpLog, false, time.Hour, HookTimeout},
 		"a hold-down":          {failover.CatchingUp, failover.HoldDown, true, slow, HookTimeout},
 		"the survivor is away": {failover.Lost, failover.SurvivorSilent, true, slow, HookTimeout},
 	} {
@@ -33,12 +34,35 @@ func TestAwaitRejoin(t *testing.T) {
 			began := time.Now()
 			starts.afterStep(failover.Event{}, &s, began)
 			defer time.AfterFunc(c.takes, func() { starts.rejoinDone.Store(true) }).Stop()
-			starts.awaitRejoin(t.Context())
+			starts.awaitRejoin(t.Context(),
+				func() etcdprocess.Process { return etcdprocess.Process{Running: c.etcdRuns} })
 			if got := time.Since(began).Round(time.Second); got != c.want {
 				t.Errorf("%s: waited for %v, want %v", name, got, c.want)
 			}
 		})
 	}
+}
+
+func TestAwaitRejoinEndsWithItsEtcd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ended := time.Now().Add(-time.Minute)
+		for name, c := range map[string]struct {
+			answered time.Time
+			want     time.Duration
+		}{
+			"this start's etcd has exited": {ended.Add(-time.Second), 0},
+			"an earlier one has":           {ended.Add(time.Second), HookTimeout},
+			"the agent restarts it":        {time.Time{}, HookTimeout},
+		} {
+			starts := announcedStarts{answered: c.answered}
+			began := time.Now()
+			starts.awaitRejoin(t.Context(),
+				func() etcdprocess.Process { return etcdprocess.Process{Ended: ended} })
+			if got := time.Since(began); got != c.want {
+				t.Errorf("%s: waited for %v, want %v", name, got, c.want)
+			}
+		}
+	})
 }
 
 // A member that was restored with a new cluster token has lost no claim of the old record, and the
