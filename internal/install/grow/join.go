@@ -52,6 +52,9 @@ func Join(ctx context.Context, o Options, url string) (Result, error) {
 	}
 	defer s.cluster.Close()
 	s.member = s.listed()
+	if err := s.awaitRejoin(ctx); err != nil {
+		return Result{}, err
+	}
 	switch voters := len(s.cluster.voters); {
 	case voters == 1:
 		err = s.joinAlone(ctx)
@@ -94,11 +97,39 @@ func (s *second) findEtcd(ctx context.Context) (err error) {
 
 const manualSteps = page + "#without-a-systemd-unit"
 
+// identity is zero for data that cannot be read, which checkUnused refuses.
+func (s *second) identity() walsurgery.Metadata {
+	own, _ := walsurgery.ReadMetadata(filepath.Join(s.etcd.DataDir, "member", "wal"))
+	return own
+}
+
+// awaitRejoin is for a member that the other one has removed, as when a crash has interrupted this
+// command. Its agent brings it back with its data.
+func (s *second) awaitRejoin(ctx context.Context) error {
+	wasRemoved := s.member.ID == 0 && s.cluster.wasPair && s.identity().ClusterID == s.cluster.id
+	if !wasRemoved || !install.Agent().IsInstalled() || s.Print != nil {
+		return nil
+	}
+	err := s.await(ctx, reportTime, "this member to rejoin", func(ctx context.Context) error {
+		if err := s.cluster.refresh(ctx); err != nil {
+			return err
+		}
+		s.member = s.listed()
+		if s.member.ID == 0 {
+			return errors.New("this member does not rejoin by itself; `twok status` says why")
+		}
+		return nil
+	})
+	if err != nil && ctx.Err() == nil { // it may still join with an empty disk
+		fmt.Fprintln(s.Log, "warning:", err)
+	}
+	return ctx.Err()
+}
+
 // listed compares the peer URLs too, because all members that began with etcd's default have the
 // same IDs.
 func (s *second) listed() etcdapi.Member {
-	// checkUnused refuses data that cannot be read.
-	own, _ := walsurgery.ReadMetadata(filepath.Join(s.etcd.DataDir, "member", "wal"))
+	own := s.identity()
 	for _, m := range slices.Concat(s.cluster.voters, s.cluster.learners) {
 		if own.ClusterID == s.cluster.id && own.MemberID == m.ID &&
 			sharesURL(m.PeerURLs, s.etcd.Flags.PeerURLs) && isReachable(m) {

@@ -230,8 +230,9 @@ func (s *second) awaitCopy(ctx context.Context) error {
 	return nil
 }
 
+// checkStillRuns accepts an exit beside an agent, which restarts etcd for a rejoin.
 func (s *second) checkStillRuns(ctx context.Context) error {
-	if s.unit == nil {
+	if s.unit == nil || install.Agent().IsInstalled() {
 		return nil
 	}
 	state, err := systemd.Show(ctx, s.unit.Name)

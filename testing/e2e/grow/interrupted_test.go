@@ -3,6 +3,7 @@ package grow
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"twok/testing/lab"
 	"twok/testing/lab/network"
@@ -123,8 +124,13 @@ func TestUnfitSecondMachine(t *testing.T) {
 	w.b.PowerOff()
 	w.a.Eventually("etcdctl del /twok/hold/1")
 	w.hasOneVoter()
+	// Without the arbiter, the agent's rejoin begins only while the command runs.
+	w.must(w.net.Set(network.Both("b", "third", network.All)...))
 	w.b.PowerOn()
+	healed := make(chan error, 1)
+	time.AfterFunc(5*time.Second, func() { healed <- w.net.Set() })
 	w.says(w.b, join, 0, "The pair is protected")
+	w.must(<-healed)
 	w.audit(w.members()...)
 }
 
