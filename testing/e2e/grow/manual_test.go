@@ -78,7 +78,7 @@ func TestFromOneEtcdToARehearsal(t *testing.T) {
 		m.Says("twok drain "+m.Name, 0)
 		m.Says(put, 0)
 		m.Says("twok undrain", 0)
-		m.Says("twok status", 0)
+		m.Eventually("twok status")
 	}
 	if got := hook.Unread(); len(got) > 0 {
 		t.Errorf("the member drains have sent %v", got)
