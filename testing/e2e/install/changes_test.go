@@ -37,7 +37,7 @@ func (p *pair) newCredentials() {
 	old := strings.TrimSpace(p.third.Run("cat /etc/twok-arbiter/token"))
 	p.third.Says(p.printed("new-token", "/dev/urandom"), 0)
 	for _, m := range p.members() {
-		m.Says(p.pasting(p.printed("new-token", "with the new token")), 0, "runs: armed")
+		m.Says(p.pasting(p.printed("new-token", "agent --join")), 0, "runs: armed")
 	}
 	p.third.Says(p.printed("new-token", "rm /etc/twok-arbiter/token.new"), 0)
 	lab.Until(p.T, "the old token is refused", func() bool {
