@@ -162,6 +162,9 @@ func (s *second) joinAlone(ctx context.Context) error {
 	if err := s.await(ctx, reportTime, "the first member's agent", s.readOffer); err != nil {
 		return ui.Hint(err, initFirst)
 	}
+	if s.isPromoted() {
+		return nil
+	}
 	offered := s.report.Offer.Arbiter
 	s.chooseToken(ctx, offered)
 	s.Stage = install.Joining
@@ -185,8 +188,15 @@ func (s *second) joinAlone(ctx context.Context) error {
 	})
 }
 
-// readOffer fails unless the first member's agent runs, and could take over in a pair.
+// isPromoted can become true at any time, through the agent of an interrupted run.
+func (s *second) isPromoted() bool { return s.member.Learner && len(s.cluster.voters) > 1 }
+
+// readOffer fails unless the first member's agent runs, and could take over in a pair. A member
+// that is promoted needs no offer.
 func (s *second) readOffer(ctx context.Context) error {
+	if err := s.cluster.refresh(ctx); err != nil || s.isPromoted() {
+		return err
+	}
 	reports, err := agentreport.Read(ctx, s.cluster)
 	s.report = reports[arbiter.FormatID(s.first().ID)]
 	switch {
@@ -226,10 +236,7 @@ func (s *second) becomeVoter(ctx context.Context, register arbiter.Register) err
 // its agent writes to the same record.
 func (s *second) bindFirst(ctx context.Context, register arbiter.Register) error {
 	c := s.cluster
-	if err := c.refresh(ctx); err != nil || len(c.voters) > 1 {
-		return err // the agent of an interrupted run has promoted it
-	}
-	if err := s.readOffer(ctx); err != nil {
+	if err := s.readOffer(ctx); err != nil || s.isPromoted() {
 		return err
 	}
 	if offer := s.report.Offer; offer.Learner != arbiter.FormatID(s.member.ID) ||
