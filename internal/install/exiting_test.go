@@ -29,7 +29,7 @@ func fakeSystemctl(t *testing.T, script string) (pidFile string) {
 
 // exitsMeanwhile ends the process before it answers, as a restart loop does now and then.
 const exitsMeanwhile = `kill -KILL "$PID" 2>/dev/null
-while ls /proc/"$PID"/task/*/fd/0 >/dev/null 2>&1; do sleep 0.01; done
+while ls /proc/"$PID"/task/*/fd/0 2>/dev/null | grep -q .; do sleep 0.01; done
 echo MainPID=0`
 
 func TestEtcdExitsWhileSystemdIsAsked(t *testing.T) {
