@@ -183,7 +183,9 @@ func (w *world) partition() (survivor *machine) {
 	before := map[*machine]string{w.a: w.a.Run(pid), w.b: w.b.Run(pid)}
 	w.must(w.net.Set(network.Both("a", "b", network.All)...))
 	survivor = w.a
-	if !isAlone(w.a.until("a takeover", func(st agent.Status) bool { return isAlone(st) || st.Role == "lost" })) {
+	// A loser that first reads a confirmed claim is fenced at once.
+	isDecided := func(st agent.Status) bool { return isAlone(st) || st.Role == "lost" || st.Role == "fenced" }
+	if !isAlone(w.a.until("a takeover", isDecided)) {
 		survivor = w.b
 	}
 	w.written()
