@@ -84,7 +84,7 @@ func (in *installation) showChecks(taken []etcdsettings.Setting, rs []check.Resu
 // showBriefly is for a pair that grows or moves, where it is too early to say whether the member
 // can be armed.
 func (in *installation) showBriefly(rs []check.Result, summary string) error {
-	warnings := preflight.WarningsText(in.options.Stage.lasting(rs))
+	warnings := preflight.WarningsText(in.lasting(rs))
 	_, err := fmt.Fprintln(in.options.Log, warnings+summary)
 	return err
 }

@@ -8,18 +8,24 @@ import (
 )
 
 func TestAGrowingPairShowsTheWarningsThatStay(t *testing.T) {
-	for name, stays := range map[string]bool{
-		"arbiter-probe": true, "arbiter-circular": true, "peer-certificate": true, "dependents": true,
-		"token": false, "initial-cluster": false, "next-start": false, "addresses": false,
+	for _, c := range []struct {
+		name             string
+		editsEtcd, shown bool
+	}{
+		{"arbiter-probe", true, true}, {"arbiter-circular", true, true}, {"peer-certificate", true, true},
+		{"initial-cluster", false, true}, {"initial-cluster", true, false},
+		{"next-start", false, true}, {"next-start", true, false},
+		{"token", false, false},
 	} {
-		for _, stage := range []Stage{InPair, Single, Joining} {
+		for _, stage := range []Stage{Single, Joining} {
 			in, log := reinstalling(t)
 			in.options.Stage = stage
-			warning := check.Result{Name: name, State: check.Warning, Detail: "CAUSE", Remedy: "CURE"}
+			in.editsEtcd = c.editsEtcd
+			warning := check.Result{Name: c.name, State: check.Warning, Detail: "CAUSE", Remedy: "CURE"}
 			noError(t, in.showChecks(nil, []check.Result{warning}))
 			shown := strings.Contains(log.String(), "CAUSE") && strings.Contains(log.String(), "CURE")
-			if shown != (stays || stage == InPair) {
-				t.Errorf("%s in stage %d:\n%s", name, stage, log)
+			if shown != c.shown {
+				t.Errorf("%+v in stage %d:\n%s", c, stage, log)
 			}
 		}
 	}

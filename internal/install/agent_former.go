@@ -36,8 +36,8 @@ func (in *installation) keepFormerArbiter() error {
 	return nil
 }
 
-// acceptFormerArbiter makes sure that the agent can open a given --former-arbiter. The agent would
-// not report a failure, and this installation deletes the credentials that no setting names.
+// acceptFormerArbiter keeps the access to a given --former-arbiter, or says why not. The agent
+// would not report a failure, and this installation deletes the credentials that no setting names.
 func (in *installation) acceptFormerArbiter() error {
 	if !in.isGiven("former-arbiter") || in.get("former-arbiter") == "" {
 		return nil
@@ -48,13 +48,18 @@ func (in *installation) acceptFormerArbiter() error {
 	}
 	url := stores.Normalize(in.get("former-arbiter"))
 	isInstalled := url == stores.Normalize(in.service.value(installed, "arbiter"))
-	if stores.CloudVariables(schemeOf(url)) != nil || isInstalled && in.hasArbiterLogin(installed) {
+	hasToken := in.isGiven("former-arbiter-token-file")
+	switch {
+	case stores.CloudVariables(schemeOf(url)) != nil,
+		isInstalled && in.hasArbiterLogin(installed) && !hasToken:
 		return ui.Hint(ui.UsageError("--former-arbiter: the agent cannot keep that store's credentials"),
 			"keep a copy of them, and omit the flag; when the store responds, retire its record with "+
 				"twok arbiter init --rebind --old-arbiter: docs/tasks/move-store.md#the-old-record")
-	}
-	if isInstalled {
+	case isInstalled:
 		in.keepFormerFiles(installed)
+	case !hasToken && url != in.service.value(installed, "former-arbiter"):
+		fmt.Fprintln(in.options.Log, "warning: --former-arbiter is not the installed arbiter, so "+
+			"provide the credentials that it needs: docs/settings.md#the-former-arbiter")
 	}
 	return nil
 }

@@ -53,3 +53,28 @@ func TestAGivenFormerArbiterKeepsItsAccessOrIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestAFormerArbiterWithoutKeptCredentialsIsWarnedOf(t *testing.T) {
+	for _, c := range []struct {
+		url, token string
+		warned     bool
+	}{
+		{"https://other/p", "", true}, {"https://other/p", "/token", false},
+		{"https://former/p", "", false}, {"https://h/p", "/token", false},
+	} {
+		in, log := reinstalling(t,
+			"TWOK_ARBITER=https://h/p", "TWOK_ARBITER_USER=u", "TWOK_FORMER_ARBITER=https://former/p")
+		for flag, value := range map[string]string{
+			"former-arbiter": c.url, "former-arbiter-token-file": c.token} {
+			if value != "" {
+				s := setting.Text(new(string), flag, "")
+				noError(t, s.Offer("the test", value))
+				in.options.Settings = append(in.options.Settings, s)
+			}
+		}
+		noError(t, in.storeGiven())
+		if strings.Contains(log.String(), "warning") != c.warned {
+			t.Errorf("%+v: %q", c, log)
+		}
+	}
+}

@@ -76,6 +76,7 @@ type installation struct {
 	hooksEtcd bool // etcd's own unit gets a drop-in
 	move      move
 	dataDir   string // etcd's
+	editsEtcd bool   // the caller restarts etcd with new settings after the check
 
 	checkEnv []string // what the unit adds to the settings, which the check needs too
 	checkDir string   // the unit's working directory, likewise

@@ -119,6 +119,9 @@ func (f *first) prepare(ctx context.Context) (Result, error) {
 		f.showPlan()
 		return Result{}, agent.Print(f.Print)
 	}
+	if f.edit != nil {
+		agent.ExpectEtcdEdit()
+	}
 	if err := agent.Check(ctx); err != nil {
 		return Result{}, err
 	}
