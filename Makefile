@@ -293,6 +293,12 @@ test-patroni: bin/dist ## Debian's Patroni and PostgreSQL on a pair: partition, 
 	@TWOK_DIST=$(CURDIR)/bin/dist TWOK_TEST_TIMEOUT=40m \
 		testing/tools/side-by-side.sh ./testing/e2e/patroni 2 /plain /Pigsty
 
+.PHONY: bench-patroni
+PATRONI_ROUNDS ?= 3
+bench-patroni: bin/dist ## Patroni through the loss of a site, beside three plain members; as root
+	@TWOK_DIST=$(CURDIR)/bin/dist go test -timeout 3h -v ./testing/e2e/patroni \
+		-run '^$$' -bench Patroni -benchtime $(PATRONI_ROUNDS)x
+
 test-kubeadm: bin/dist ## twok kubeadm on nodes of the real kubeadm: faults, upgrade, join, removal; as root
 	@TWOK_DIST=$(CURDIR)/bin/dist go test -count=1 -timeout 6h -v ./testing/kubernetes/kubeadm $(KUBERNETES_FLAGS)
 

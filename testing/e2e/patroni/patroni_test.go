@@ -8,42 +8,56 @@ import (
 	"time"
 
 	"twok/testing/lab"
+	"twok/testing/lab/fleet"
 	"twok/testing/lab/network"
 )
 
 // The two runs begin with the primary at different sites, so each row has each member in each role.
 // A process has one network, so make runs them in two.
 func TestPatroni(t *testing.T) {
+	fleet.Want(t, "test-patroni")
 	for name, pigsty := range map[string]bool{"plain": false, "Pigsty": true} {
-		t.Run(name, func(t *testing.T) { newSites(t, pigsty).live() })
+		t.Run(name, func(t *testing.T) { newSites(t, setup{pigsty: pigsty}).live() })
+	}
+}
+
+func (s *sites) cutLink(*lab.Machine) { s.must(s.net.Set(network.Both("a", "b", network.All)...)) }
+
+func (s *sites) cutOff(m *lab.Machine) {
+	s.must(s.net.Set(slices.Concat(network.Both("a", "b", network.All),
+		network.Both(m.Name, "arbiter", network.All))...))
+}
+
+func (s *sites) powerOff(m *lab.Machine) {
+	s.cutOff(m)
+	m.PowerOff()
+}
+
+func (s *sites) shutDown(m *lab.Machine) {
+	m.ShutDown()
+	s.cutOff(m)
+}
+
+// endFault heals the network, and starts the machine if it is off.
+func (s *sites) endFault(hit *lab.Machine) {
+	s.must(s.net.Set())
+	if !hit.IsOn() {
+		hit.PowerOn()
 	}
 }
 
 func (s *sites) live() {
-	cutLink := func(*lab.Machine) { s.must(s.net.Set(network.Both("a", "b", network.All)...)) }
-	cutOff := func(m *lab.Machine) {
-		s.must(s.net.Set(slices.Concat(network.Both("a", "b", network.All),
-			network.Both(m.Name, "arbiter", network.All))...))
-	}
-	powerOff := func(m *lab.Machine) {
-		cutOff(m)
-		m.PowerOff()
-	}
-	shutDown := func(m *lab.Machine) {
-		m.ShutDown()
-		cutOff(m)
-	}
 	// The restart hands over, so the member list lacks the primary's own member for a moment.
 	restartAndCut := func(replica *lab.Machine) {
 		s.other(replica).Run("systemctl stop etcd; sleep 12; systemctl start etcd")
 		wouldSurvive(s.other(replica))
-		cutLink(replica)
+		s.cutLink(replica)
 	}
 	// As without step 3 of the page, etcd's leader is at the replica's site.
 	cutAtFollower := func(m *lab.Machine) {
 		s.other(m).Run("twok-weight on_start primary")
 		wouldSurvive(s.other(m))
-		cutLink(m)
+		s.cutLink(m)
 	}
 	primary := s.first()
 	installed := time.Now()
@@ -56,14 +70,14 @@ func (s *sites) live() {
 		fault       func(*lab.Machine)
 		hitsPrimary bool
 	}{
-		{"partition", cutLink, false},
+		{"partition", s.cutLink, false},
 		{"partition after a restart of the primary's etcd", restartAndCut, false},
-		{"the primary's site is cut off, also from the arbiter", cutOff, true},
-		{"partition, with the primary at the other site", cutLink, false},
-		{"the replica loses its power", powerOff, false},
-		{"the primary loses its power", powerOff, true},
-		{"the replica shuts down", shutDown, false},
-		{"the primary shuts down", shutDown, true},
+		{"the primary's site is cut off, also from the arbiter", s.cutOff, true},
+		{"partition, with the primary at the other site", s.cutLink, false},
+		{"the replica loses its power", s.powerOff, false},
+		{"the primary loses its power", s.powerOff, true},
+		{"the replica shuts down", s.shutDown, false},
+		{"the primary shuts down", s.shutDown, true},
 		{"partition, with etcd's leader at the replica's site", cutAtFollower, true},
 	} {
 		s.settle(primary)
@@ -75,10 +89,7 @@ func (s *sites) live() {
 		c.fault(hit)
 		primary = s.other(hit)
 		s.awaitCommit(c.name, primary)
-		s.must(s.net.Set())
-		if !hit.IsOn() {
-			hit.PowerOn()
-		}
+		s.endFault(hit)
 		s.settle(primary)
 		s.audit(c.name, began, primary, c.hitsPrimary)
 	}
@@ -121,15 +132,12 @@ func (s *sites) rebootAlone(primary *lab.Machine) {
 
 // synchronous measures how long commits hang in a partition, also with the page's remedy.
 func (s *sites) synchronous(primary *lab.Machine) {
-	const edit = "patronictl -c /etc/patroni/config.yml edit-config --force -s synchronous_mode="
 	for _, c := range []struct{ name, command string }{
-		{"a partition with synchronous_mode", edit + "true"},
-		{"the same with the page's settings", lab.ManualCommands(s, "patroni.md", "wal_sender_timeout") + "sleep 12"},
+		{"a partition with synchronous_mode", setSynchronous + "true"},
+		{"the same with the page's settings", s.shortenTimers()},
 	} {
 		primary.Run(c.command)
-		// PostgreSQL knows the synchronous standby before etcd does. As the page says, Patroni
-		// before 4.0.6 never drops one that it loses in between, with or without twok.
-		primary.Eventually("patronictl -c /etc/patroni/config.yml list | grep 'Sync Standby'")
+		awaitSynchronous(primary)
 		began := time.Now()
 		s.must(s.net.Set(network.Both("a", "b", network.All)...))
 		s.awaitCommit(c.name, primary)
@@ -137,7 +145,20 @@ func (s *sites) synchronous(primary *lab.Machine) {
 		s.settle(primary)
 		s.audit(c.name, began, primary, false)
 	}
-	primary.Run(edit + "false")
+	primary.Run(setSynchronous + "false")
+}
+
+const setSynchronous = "patronictl -c /etc/patroni/config.yml edit-config --force -s synchronous_mode="
+
+// shortenTimers is the page's command, and the time until both sites have read its settings.
+func (s *sites) shortenTimers() string {
+	return lab.ManualCommands(s, "patroni.md", "wal_sender_timeout") + "sleep 12"
+}
+
+// PostgreSQL knows the synchronous standby before etcd does. As the page says, Patroni before 4.0.6
+// never drops one that it loses in between, with or without twok.
+func awaitSynchronous(primary *lab.Machine) {
+	primary.Eventually("patronictl -c /etc/patroni/config.yml list | grep 'Sync Standby'")
 }
 
 // remove takes twok away. The primary must stay, and a switchover must not call the deleted script.
@@ -159,13 +180,15 @@ func (s *sites) remove(primary *lab.Machine) {
 	}
 }
 
-// awaitCommit waits until a primary without its lock has stopped, and one that goes on has
-// renewed it. Then it waits for a commit.
+// After lockTime a primary without its lock has stopped, and one that goes on has renewed it.
+const lockTime = 25 * time.Second
+
+// awaitCommit waits for a commit after lockTime.
 func (s *sites) awaitCommit(name string, primary *lab.Machine) {
 	s.Helper()
-	time.Sleep(25 * time.Second)
+	time.Sleep(lockTime)
 	now := time.Now()
-	lab.Until(s.T, "the primary commits after: "+name, func() bool {
+	lab.Until(s, "the primary commits after: "+name, func() bool {
 		time.Sleep(500 * time.Millisecond)
 		return len(s.commits(primary, now)) > 0
 	})
@@ -214,9 +237,8 @@ func (s *sites) commits(m *lab.Machine, since time.Time) (commits []commit) {
 func (s *sites) audit(name string, since time.Time, primary *lab.Machine, moved bool) {
 	own := s.commits(primary, since)
 	former := s.commits(s.other(primary), since)
-	last := since
 	if len(former) > 0 {
-		last = former[len(former)-1].done
+		last := former[len(former)-1].done
 		if !moved || last.After(own[0].began) {
 			s.Errorf("%s: two primaries: %s committed from %v, and the other site until %v",
 				name, primary.Name, own[0].began, last)
@@ -226,10 +248,17 @@ func (s *sites) audit(name string, since time.Time, primary *lab.Machine, moved 
 	if !moved && strings.Contains(log, "demoting self") {
 		s.Errorf("%s: the primary was demoted:\n%s", name, log)
 	}
-	var gap time.Duration
-	for _, c := range own {
+	s.Logf("FIGURE %s: the longest gap between commits is %v", name, s.longestGap(since))
+}
+
+// longestGap is the longest time after a moment in which neither site has committed.
+func (s *sites) longestGap(since time.Time) (gap time.Duration) {
+	all := slices.Concat(s.commits(s.a, since), s.commits(s.b, since))
+	slices.SortFunc(all, func(x, y commit) int { return x.done.Compare(y.done) })
+	last := since
+	for _, c := range all {
 		gap = max(gap, c.done.Sub(last))
 		last = c.done
 	}
-	s.Logf("FIGURE %s: the longest gap between commits is %v", name, gap.Round(100*time.Millisecond))
+	return gap.Round(100 * time.Millisecond)
 }

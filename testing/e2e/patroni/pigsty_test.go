@@ -1,10 +1,6 @@
 package patroni
 
-import (
-	"os"
-
-	"twok/testing/lab"
-)
+import "twok/testing/lab"
 
 // Pigsty's etcd asks for certificates, which have common names, and knows its users by passwords.
 const (
@@ -35,9 +31,6 @@ func (s *sites) putCertificates() {
 }
 
 func (s *sites) enableAuthentication() {
-	etcdctl, err := lab.Etcdctl(s.Context(), "3.7", os.Stderr)
-	s.must(err)
-	s.a.Put("/usr/bin/etcdctl", s.read(etcdctl), 0o755)
 	s.a.Run(`export ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 ETCDCTL_CACERT=/etc/etcd/ca.crt
 		export ETCDCTL_CERT=/etc/etcd/server.crt ETCDCTL_KEY=/etc/etcd/server.key
 		etcdctl user add root:Etcd.Root

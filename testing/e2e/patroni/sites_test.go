@@ -49,13 +49,20 @@ func download(ctx context.Context) error {
 	return nil
 }
 
+// setup says how etcd is configured.
+type setup struct {
+	// pigsty gives etcd TLS and passwords, as that project's role does.
+	pigsty bool
+	// threeMembers runs a member at the third site, instead of the arbiter.
+	threeMembers bool
+}
+
 // sites are the two machines, and the arbiter's.
 type sites struct {
-	*testing.T
-	net  *fleet.Fleet
-	a, b *lab.Machine
-	// pigsty gives etcd TLS and passwords, as that project's role does.
-	pigsty    bool
+	testing.TB
+	setup
+	net       *fleet.Fleet
+	a, b      *lab.Machine
 	joinToken string
 }
 
@@ -86,9 +93,9 @@ After=network.target
 Type=notify
 User=etcd
 StateDirectory=etcd
-ExecStart=/usr/bin/etcd --name %%H --data-dir /var/lib/etcd --listen-client-urls %[4]s://0.0.0.0:2379 \
-  --advertise-client-urls %[4]s://%[1]s:2379 --listen-peer-urls %[4]s://%[1]s:2380 \
-  --initial-advertise-peer-urls %[4]s://%[1]s:2380 --initial-cluster a=%[4]s://%[2]s:2380,b=%[4]s://%[3]s:2380 %[5]s
+ExecStart=/usr/bin/etcd --name %%H --data-dir /var/lib/etcd --listen-client-urls %[1]s://0.0.0.0:2379 \
+  --advertise-client-urls %[1]s://%[2]s:2379 --listen-peer-urls %[1]s://%[2]s:2380 \
+  --initial-advertise-peer-urls %[1]s://%[2]s:2380 --initial-cluster %[3]s %[4]s
 [Install]
 WantedBy=multi-user.target
 `
@@ -123,35 +130,50 @@ ExecStart=bash -c 'while sleep 0.2; do began=$$(date +%%s%%N); \
 WantedBy=multi-user.target
 `
 
-// newSites has Patroni on a pair without agents. The primary is at a, or with pigsty at b.
-func newSites(t *testing.T, pigsty bool) *sites {
-	fleet.Want(t, "test-patroni")
-	s := &sites{T: t, pigsty: pigsty}
+// newSites has Patroni on an etcd without agents. The primary is at a, or with pigsty at b.
+func newSites(t testing.TB, setup setup) *sites {
+	s := &sites{TB: t, setup: setup}
 	cities, err := network.ProfileNamed("cities")
 	s.must(err)
 	s.net = fleet.New(t, network.Config{Sites: []string{"a", "b", "arbiter"}, Links: cities})
-	s.joinToken = fleet.InstallArbiter(s.boot("arbiter").Shell, fleet.ArbiterHost)
+	third := s.boot("arbiter")
 	s.a = s.boot("a")
 	s.b = s.boot("b")
-	scheme, flags := "http", ""
-	if pigsty {
-		scheme, flags = "https", pigstyFlags
-		s.putCertificates()
-	}
-	for _, m := range []*lab.Machine{s.a, s.b} {
-		m.Put("/usr/bin/etcd", s.read(lab.Binary(t, "3.7")), 0o755)
-		m.Put("/etc/systemd/system/etcd.service", fmt.Appendf(nil, etcdUnit,
-			s.net.Host(m.Name), s.net.Host("a"), s.net.Host("b"), scheme, flags), 0o644)
-		m.Run("id etcd || useradd --system etcd; systemctl enable --now --no-block etcd")
-	}
-	s.a.Eventually("systemctl is-active etcd")
-	if pigsty {
-		s.enableAuthentication()
+	if s.threeMembers {
+		s.startEtcd(s.a, s.b, third)
+	} else {
+		s.joinToken = fleet.InstallArbiter(third.Shell, fleet.ArbiterHost)
+		s.startEtcd(s.a, s.b)
 	}
 	s.installPatroni(s.first())
 	s.installPatroni(s.other(s.first()))
 	s.first().Run(`psql -h /tmp -U postgres -c "create table writes (at timestamptz)"`)
 	return s
+}
+
+func (s *sites) startEtcd(members ...*lab.Machine) {
+	scheme, flags := "http", ""
+	if s.pigsty {
+		scheme, flags = "https", pigstyFlags
+		s.putCertificates()
+	}
+	var cluster []string
+	for _, m := range members {
+		cluster = append(cluster, fmt.Sprintf("%s=%s://%s:2380", m.Name, scheme, s.net.Host(m.Name)))
+	}
+	etcdctl, err := lab.Etcdctl(s.Context(), "3.7", os.Stderr)
+	s.must(err)
+	for _, m := range members {
+		m.Put("/usr/bin/etcd", s.read(lab.Binary(s, "3.7")), 0o755)
+		m.Put("/usr/bin/etcdctl", s.read(etcdctl), 0o755)
+		m.Put("/etc/systemd/system/etcd.service", fmt.Appendf(nil, etcdUnit,
+			scheme, s.net.Host(m.Name), strings.Join(cluster, ","), flags), 0o644)
+		m.Run("id etcd || useradd --system etcd; systemctl enable --now --no-block etcd")
+	}
+	s.a.Eventually("systemctl is-active etcd")
+	if s.pigsty {
+		s.enableAuthentication()
+	}
 }
 
 // first has the primary at the beginning.
@@ -189,6 +211,9 @@ func (s *sites) configure(m *lab.Machine, settings string) {
 			client += "  use_proxies: true\n"
 		}
 		settings = strings.Replace(settings, "etcd3:\n", "etcd3:\n"+client, 1)
+	}
+	if s.threeMembers {
+		settings = strings.Replace(settings, "hosts: ", "hosts: "+fleet.ArbiterHost+":2379,", 1)
 	}
 	bin := strings.TrimSpace(m.Run("ls -d /usr/lib/postgresql/*/bin | tail -n 1"))
 	m.Put("/etc/patroni/config.yml",
