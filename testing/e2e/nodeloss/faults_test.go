@@ -22,7 +22,7 @@ var mutants = []mutant{
 	{"last-endpoint", "Replacement", "forbidden: mark last"},
 	{"no-command", "Replacement", "forbidden: fence a"},
 	{"only-once", "Replacement", "forbidden: stand-in hostpath"},
-	{"schedulable", "NoRoomForAStandIn", "a deletion before the taint"},
+	{"schedulable", "NoRoomForAStandIn", "forbidden: delete db"},
 	{"enough", "RolloutWithinAQuota", "forbidden: try web"},
 	{"too-early", "Labels", "forbidden: stand-in web"},
 	{"etcd-unknown", "StatesOfEtcd", "forbidden: fence a"},

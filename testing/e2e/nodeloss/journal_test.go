@@ -57,6 +57,8 @@ type write struct {
 
 func (w write) String() string { return w.kind + " " + w.subject }
 
+func (w *write) matches(rule *regexp.Regexp) bool { return rule.MatchString(w.String()) }
+
 func (s *scenario) classify(r *http.Request, body string) *write {
 	part := objectPath.FindStringSubmatch(r.URL.Path)
 	if created := createdPod.FindStringSubmatch(body); created != nil {
@@ -77,9 +79,9 @@ func (s *scenario) classify(r *http.Request, body string) *write {
 type journal struct {
 	rounds atomic.Int32 // that the controller has begun
 
-	mu                  sync.Mutex
-	writes              []*write
-	forbidden, rejected []*regexp.Regexp
+	mu                           sync.Mutex
+	writes                       []*write
+	forbidden, rejected, delayed []*regexp.Regexp
 	// contested has the kinds that the API has answered after their object was changed. nil: no
 	// object is changed.
 	contested map[string]bool
@@ -99,6 +101,17 @@ func (j *journal) reject(kinds, subjects string) (lift func()) {
 	return j.addRule(&j.rejected, choice(kinds, subjects))
 }
 
+// delay keeps such writes under way, as a slow webhook would.
+func (j *journal) delay(kinds, subjects string) (lift func()) {
+	return j.addRule(&j.delayed, choice(kinds, subjects))
+}
+
+func (j *journal) isDelayed(w *write) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return slices.ContainsFunc(j.delayed, w.matches)
+}
+
 func (j *journal) addRule(rules *[]*regexp.Regexp, rule *regexp.Regexp) (lift func()) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -113,8 +126,7 @@ func (j *journal) addRule(rules *[]*regexp.Regexp, rule *regexp.Regexp) (lift fu
 func (s *scenario) begin(w *write) (isRejected, isContested bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	matches := func(rule *regexp.Regexp) bool { return rule.MatchString(w.String()) }
-	if slices.ContainsFunc(s.forbidden, matches) {
+	if slices.ContainsFunc(s.forbidden, w.matches) {
 		s.Errorf("forbidden: %s", w)
 	}
 	// N7. Load can only make this time longer.
@@ -127,7 +139,7 @@ func (s *scenario) begin(w *write) (isRejected, isContested bool) {
 	}
 	s.writes = append(s.writes, w)
 	isContested = s.contested != nil && !s.contested[w.kind] && !isCreation(w.kind)
-	return slices.ContainsFunc(s.rejected, matches), isContested
+	return slices.ContainsFunc(s.rejected, w.matches), isContested
 }
 
 func isCreation(kind string) bool { return kind == "event" || kind == "try" || kind == "stand-in" }

@@ -119,6 +119,9 @@ func (p *proxy) forwardWrite(r *http.Request) (*http.Response, error) {
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	w := s.classify(r, string(body))
 	isRejected, isContested := s.begin(w)
+	for s.isDelayed(w) && r.Context().Err() == nil {
+		time.Sleep(pollInterval)
+	}
 	if isRejected {
 		s.end(w, http.StatusForbidden)
 		return answer(http.StatusForbidden), nil

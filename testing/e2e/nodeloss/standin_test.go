@@ -188,13 +188,14 @@ func TestNoRoomForAStandIn(t *testing.T) {
 	s.fillQuota(8)
 	lift()
 	s.checkKept("filler")
+	allowDeletions := s.forbid(deletions, ".*")
+	admitTaint := s.delay("taint", "a")
 	s.a.fence.exits(0)
-	s.await("delete", "db")
-	taints := s.answered(http.StatusOK, "taint", "a")
-	if len(taints) == 0 || s.answered(http.StatusOK, "delete", "db")[0].began.Before(taints[0].ended) {
-		t.Error("a deletion before the taint")
-	}
-	s.await("delete", "important", "quota")
+	s.until("the taint is under way", func() bool { return len(s.answered(0, "taint", "a")) > 0 })
+	s.awaitRounds(4)
+	allowDeletions()
+	admitTaint()
+	s.await("delete", "db", "important", "quota")
 	s.awaitMoved("db", "important", "quota")
 }
 
