@@ -161,3 +161,28 @@ func TestOnlyRemovalsAreRejected(t *testing.T) {
 	d.Problem = WALUnreadable
 	same(t, "what a failed read leaves", d.Removals(), Removals{})
 }
+
+// On a lossy link, one comparison can take longer than the whole hold-down.
+func TestSickLearnerSaysSoDuringAComparison(t *testing.T) {
+	s := representative(CatchingUp)
+	s.P.HoldFirst = 1
+	s.Excused = false
+	s.LossAge = 0
+	s.SiteAction = Compare
+	s.Why = CatchingUpLog
+	tick := func(lossy bool, ticks uint32) Reason {
+		o := s.Obs
+		o.LossyLink = lossy
+		s, _ = Step(s, Event{Kind: Tick, Ticks: ticks, Obs: o})
+		return s.Why
+	}
+	same(t, "a sound link", tick(false, 1), CatchingUpLog)
+	same(t, "it loses packets", tick(true, 1), NotKeepingUp)
+	same(t, "it has recovered", tick(false, 1), CatchingUpLog)
+	same(t, "it loses packets again", tick(true, 1), NotKeepingUp)
+	same(t, "the hold-down is over", tick(true, 8), CatchingUpLog)
+
+	s.LossAge = 0
+	s.Why = HashDiffers
+	same(t, "the last comparison has found a difference", tick(true, 1), HashDiffers)
+}

@@ -415,7 +415,19 @@ func (m *machine) stepCatchingUp() {
 	default:
 		s.Promotion = NotCompared
 		m.emit(Action{Kind: Compare, ID: m.self(), RecordID: s.Rec.ID})
+		// A comparison can outlast the hold-down, so the reason does not wait for its result.
+		if s.Why == CatchingUpLog || s.Why == NotKeepingUp {
+			s.Why = whyBehind(wait)
+		}
 	}
+}
+
+// whyBehind is the reason of a learner that has not been compared yet.
+func whyBehind(wait Reason) Reason {
+	if wait == NotKeepingUp {
+		return NotKeepingUp
+	}
+	return CatchingUpLog
 }
 
 // whyNotPromoted returns what the promotion waits for, or None. A sick learner that has stopped
@@ -450,10 +462,8 @@ func (m *machine) onCompared() {
 		s.JoinWait = s.P.MinRun / 4
 		m.pollList()
 	case m.e.Outcome != Done:
-		if why == NotKeepingUp {
-			s.Why = why
-		} else if s.List.OK {
-			s.Why = CatchingUpLog
+		if why == NotKeepingUp || s.List.OK {
+			s.Why = whyBehind(why)
 		}
 		m.pollList() // the survivor may have removed this learner
 	case !m.e.Equal:
