@@ -13,6 +13,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -123,6 +124,29 @@ func TestSurvivorIsSparedByAFailingLearner(t *testing.T) {
 	s := survivorBehind(t, n, func(*http.Request) { t.Error("the survivor was asked for a hash") })
 	if _, err := s.Compare(ctx, Site{PeerURL: here, Client: n.Serving()}); err == nil {
 		t.Error("no error")
+	}
+}
+
+// etcd logs a warning for each revision that it lacks, and a learner can lag for minutes.
+func TestLaggingLearnerIsAskedSeldom(t *testing.T) {
+	n := startOne(t)
+	var requests atomic.Int32
+	here := behind(t, n, func(r *http.Request) {
+		requests.Add(1)
+		future := `{"revision":1000000}`
+		r.Body = io.NopCloser(strings.NewReader(future))
+		r.ContentLength = int64(len(future))
+	})
+	s := survivorBehind(t, n, func(*http.Request) { t.Error("the survivor was asked for a hash") })
+	header, err := etcdapi.Nudge(lab.Context(t), n.Serving())
+	if err != nil {
+		t.Fatal(err)
+	}
+	done, _, err := s.compareAt(lab.Context(t), time.Second, Site{PeerURL: here},
+		header.ClusterId, header.Revision)
+	// Load can only lower the count.
+	if done || !errors.Is(err, etcdapi.ErrFutureRevision) || requests.Load() > 15 {
+		t.Errorf("done %v after %d requests: %v", done, requests.Load(), err)
 	}
 }
 

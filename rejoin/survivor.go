@@ -222,7 +222,8 @@ func (s *Survivor) compareAt(ctx context.Context, wait time.Duration, site Site,
 	revision int64) (done, equal bool, err error) {
 	over := time.NewTimer(wait)
 	defer over.Stop()
-	for {
+	// The pause grows, because etcd logs a warning for each revision that it lacks.
+	for pause := 10 * time.Millisecond; ; pause += pause / 2 {
 		here, there, err := s.hashes(ctx, site, cluster, revision)
 		if err == nil && here.CompactRevision == there.CompactRevision {
 			return true, here.Hash == there.Hash, nil
@@ -238,7 +239,7 @@ func (s *Survivor) compareAt(ctx context.Context, wait time.Duration, site Site,
 			return false, false, err
 		case <-over.C:
 			return false, false, err
-		case <-time.After(10 * time.Millisecond):
+		case <-time.After(pause):
 		}
 	}
 }
