@@ -74,7 +74,13 @@ func (s *sites) measure(t trial) time.Duration {
 	t.fault(hit)
 	time.Sleep(lockTime)
 	primary := s.awaitPrimary(time.Now())
+	// Debian's Patroni reads an outdated lock from its isolated member. If the partition ends
+	// then, it can take that lock from the new primary, which would spoil the next trials.
+	if t.hitsPrimary && hit.IsOn() {
+		hit.Run("systemctl stop patroni")
+	}
 	s.endFault(hit)
+	hit.Run("systemctl start patroni")
 	s.replicates(primary)
 	gap := s.longestGap(began)
 	s.Logf("FIGURE %s at %s: the longest gap is %v, and the primary is at %s",
