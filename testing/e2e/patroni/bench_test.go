@@ -82,6 +82,9 @@ func (s *sites) measure(t trial) time.Duration {
 	s.endFault(hit)
 	hit.Run("systemctl start patroni")
 	s.replicates(primary)
+	if s.threeMembers { // a member catches up some time after the partition has ended
+		primary.Eventually("etcdctl endpoint health --cluster")
+	}
 	gap := s.longestGap(began)
 	s.Logf("FIGURE %s at %s: the longest gap is %v, and the primary is at %s",
 		t.name, hit.Name, gap, primary.Name)
