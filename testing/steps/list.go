@@ -71,5 +71,6 @@ var List = []Step{
 			"ApplicationsOnThreeSites", "PassingFaults", "UnseenLosses", "BesideLastRelease",
 			"BesideEvictingRelease", "FromOlderRelease", "FromOneNode", "WithoutKubeProxy", "LikeTalos"}},
 	{Target: "bench-database", Tier: CheckAll, Needs: nodes, Reads: Product,
-		PartSetting: "CLUSTERS=%s", Parts: []string{"twok", "stock"}},
+		PartSetting: "PLAYS=%s", // by fault, so that one run measures twok and its control
+		Parts:       []string{"power-loss", "reboot", "partition-20s", "partition-45s", "partition-180s"}},
 }
