@@ -127,26 +127,35 @@ func TestSurvivorIsSparedByAFailingLearner(t *testing.T) {
 	}
 }
 
-// etcd logs a warning for each revision that it lacks, and a learner can lag for minutes.
-func TestLaggingLearnerIsAskedSeldom(t *testing.T) {
+// etcd logs a warning for each revision that it lacks, and a learner can lag for minutes. Yet a
+// revision that arrives at the very end of the wait must count, or the rejoin would take longer.
+func TestLaggingLearnerIsAskedSeldomAndAtTheEnd(t *testing.T) {
+	const wait = time.Second
 	n := startOne(t)
-	var requests atomic.Int32
-	here := behind(t, n, func(r *http.Request) {
-		requests.Add(1)
-		future := `{"revision":1000000}`
-		r.Body = io.NopCloser(strings.NewReader(future))
-		r.ContentLength = int64(len(future))
-	})
-	s := survivorBehind(t, n, func(*http.Request) { t.Error("the survivor was asked for a hash") })
 	header, err := etcdapi.Nudge(lab.Context(t), n.Serving())
 	if err != nil {
 		t.Fatal(err)
 	}
-	done, _, err := s.compareAt(lab.Context(t), time.Second, Site{PeerURL: here},
+	arrives := time.Now().Add(wait)
+	var refusals atomic.Int32
+	here := behind(t, n, func(r *http.Request) {
+		if time.Now().Before(arrives) {
+			refusals.Add(1)
+			future := `{"revision":1000000}`
+			r.Body = io.NopCloser(strings.NewReader(future))
+			r.ContentLength = int64(len(future))
+		}
+	})
+	s := survivorBehind(t, n, func(*http.Request) {
+		if time.Now().Before(arrives) {
+			t.Error("the survivor was asked for a hash while the learner lacked the revision")
+		}
+	})
+	done, equal, err := s.compareAt(lab.Context(t), wait, Site{PeerURL: here},
 		header.ClusterId, header.Revision)
 	// Load can only lower the count.
-	if done || !errors.Is(err, etcdapi.ErrFutureRevision) || requests.Load() > 15 {
-		t.Errorf("done %v after %d requests: %v", done, requests.Load(), err)
+	if !done || !equal || err != nil || refusals.Load() > 15 {
+		t.Errorf("done %v and equal %v after %d refusals: %v", done, equal, refusals.Load(), err)
 	}
 }
 

@@ -220,10 +220,10 @@ func (s *Survivor) Compare(ctx context.Context, site Site) (equal bool, err erro
 // as long as the context allows.
 func (s *Survivor) compareAt(ctx context.Context, wait time.Duration, site Site, cluster uint64,
 	revision int64) (done, equal bool, err error) {
-	over := time.NewTimer(wait)
-	defer over.Stop()
+	end := time.Now().Add(wait)
 	// The pause grows, because etcd logs a warning for each revision that it lacks.
 	for pause := 10 * time.Millisecond; ; pause += pause / 2 {
+		isLast := !time.Now().Before(end)
 		here, there, err := s.hashes(ctx, site, cluster, revision)
 		if err == nil && here.CompactRevision == there.CompactRevision {
 			return true, here.Hash == there.Hash, nil
@@ -234,12 +234,13 @@ func (s *Survivor) compareAt(ctx context.Context, wait time.Duration, site Site,
 		if ctx.Err() != nil && !errors.Is(err, etcdapi.ErrFutureRevision) {
 			return false, false, errors.Join(ErrHashTime, err)
 		}
+		if isLast || ctx.Err() != nil {
+			return false, false, err
+		}
 		select {
 		case <-ctx.Done():
 			return false, false, err
-		case <-over.C:
-			return false, false, err
-		case <-time.After(pause):
+		case <-time.After(min(pause, time.Until(end))):
 		}
 	}
 }
