@@ -242,9 +242,10 @@ test-upgrade: ## a pair under each released program is upgraded, and fails over 
 test-full: ## every test on every version of etcd and on every store
 	@go run ./testing/tools/maketest -timeout 90m $(PACKAGES)
 
+STORIES ?= .
 .PHONY: test-stories
 test-stories: ## each story of testing/e2e on each line of etcd, with the slowest ones and the calls to the store
-	@TWOK_E2E=full TWOK_KUBERNETES=1 go test -count=1 -timeout 4h -v ./testing/e2e
+	@TWOK_E2E=full TWOK_KUBERNETES=1 go test -count=1 -timeout 4h -v ./testing/e2e -run '$(STORIES)'
 
 test-packages: dist ## dist again for the same bytes; the .deb under a real systemd, with failovers; as root
 	@TWOK_DIST=$(CURDIR)/dist go test -count=1 -p 1 -timeout 30m -skip 'Routine|Remedies' ./build/dist ./testing/e2e/install
