@@ -20,9 +20,10 @@ const cleanUpTime = 30 * time.Second
 func (s Step) attempt(ctx context.Context, checkout, dir string, out io.Writer) (result, error) {
 	r := result{Step: s.Name(), Began: time.Now().UTC()}
 	r.Log = filepath.Join(dir, r.Began.Format("20060102T150405.000")+".log")
-	var err error
-	r.Commit, err = describeCommit(ctx, checkout)
-	if err := errors.Join(err, os.MkdirAll(dir, 0o755)); err != nil {
+	var commitErr, kernelErr error
+	r.Commit, commitErr = describeCommit(ctx, checkout)
+	r.Kernel, kernelErr = output(ctx, checkout, "uname", "-r")
+	if err := errors.Join(commitErr, kernelErr, os.MkdirAll(dir, 0o755)); err != nil {
 		return r, err
 	}
 	log, err := os.Create(r.Log)

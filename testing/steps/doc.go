@@ -8,9 +8,10 @@
 // testing/repo/tiers checks that every test belongs to a step.
 //
 // Each attempt leaves STEP/HASH/TIME.log and TIME.json in the directory "steps" of the tool cache.
-// HASH covers the step's commands, the files that it reads, the tests' variables, Go and the
-// kernel. With VERDICTS=FILE, make check-all also keeps the last verdict of each step in that file,
-// and takes it for an attempt on this machine.
+// HASH covers the step's commands, the files that it reads, the tests' variables and Go. With
+// VERDICTS=FILE, make check-all also keeps the last verdict of each step in that file, and takes it
+// for an attempt on this machine. A release is for no particular kernel, so a verdict holds on a
+// machine with another one, and names its own.
 //
 // # Invariants
 //

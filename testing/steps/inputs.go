@@ -111,10 +111,9 @@ func hashFile(h io.Writer, checkout, file string) error {
 }
 
 func describeMachine(ctx context.Context, checkout string) ([]string, error) {
-	toolchain, goErr := output(ctx, checkout,
+	toolchain, err := output(ctx, checkout,
 		"go", "env", "GOVERSION", "GOARCH", "GOFLAGS", "GOEXPERIMENT", "CGO_ENABLED")
-	kernel, kernelErr := output(ctx, checkout, "uname", "-r")
-	facts := []string{toolchain, kernel, fmt.Sprint(os.Geteuid())}
+	facts := []string{toolchain, fmt.Sprint(os.Geteuid())}
 	for _, setting := range slices.Sorted(slices.Values(os.Environ())) {
 		name, value, _ := strings.Cut(setting, "=")
 		isPlace := name == "TWOK_ROOT" || name == "TWOK_CACHE"
@@ -122,5 +121,5 @@ func describeMachine(ctx context.Context, checkout string) ([]string, error) {
 			facts = append(facts, setting)
 		}
 	}
-	return facts, errors.Join(goErr, kernelErr)
+	return facts, err
 }

@@ -29,6 +29,7 @@ type result struct {
 	Verdict verdict       `json:"verdict"`
 	Cause   string        `json:"cause,omitempty"`
 	Commit  string        `json:"commit"`
+	Kernel  string        `json:"kernel,omitempty"`
 	Began   time.Time     `json:"began"`
 	Took    time.Duration `json:"took_ns"`
 	CPU     time.Duration `json:"cpu_ns"`
@@ -48,8 +49,8 @@ func (r result) String() string {
 	if r.reused {
 		origin = "reused from " + r.Began.Format("2006-01-02 15:04")
 	}
-	line += fmt.Sprintf(" %5.0f s, CPU %4.0f s, %s at %s",
-		r.Took.Seconds(), r.CPU.Seconds(), origin, r.Commit)
+	line += fmt.Sprintf(" %5.0f s, CPU %4.0f s, %s at %s on kernel %s",
+		r.Took.Seconds(), r.CPU.Seconds(), origin, r.Commit, r.Kernel)
 	if r.failures > 0 {
 		line += fmt.Sprintf("; earlier failures with the same inputs: %d", r.failures)
 	}

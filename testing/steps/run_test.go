@@ -87,7 +87,7 @@ func TestOnlyChangedInputsRunAStepAgain(t *testing.T) {
 	steps := []Step{{Target: "a", Reads: Product}, {Target: "b", Idle: true}}
 	p.expect(t.Context(), steps, "a b", nil)
 	p.expect(t.Context(), steps, "", nil)
-	p.says(`ok +a .* reused from .* at [0-9a-f]{7}\n.*\n0 ran, 2 reused`)
+	p.says(`ok +a .* reused from .* at [0-9a-f]{7} on kernel \d\S+\n.*\n0 ran, 2 reused`)
 	for file, want := range map[string]string{"ignored": "", "main.go": "a b", "docs/proxy.md": "a b",
 		"a/a_test.go": "a b", "b/b_test.go": "b", "docs/testing.md": "b",
 		"testing/model/mutants/survivors.txt": "b", "README.md": "b"} {
@@ -199,6 +199,23 @@ func TestAnotherMachineResumes(t *testing.T) {
 	p.expect(t.Context(), steps, "flaky", ErrNotPassed) // the other machine's failure is later
 	p.write("main.go", "new")
 	p.expect(t.Context(), steps, "flaky a", ErrNotPassed)
+}
+
+func TestVerdictNamesTheKernelThatItRanOn(t *testing.T) {
+	p := newProject(t)
+	p.Verdicts = filepath.Join(t.TempDir(), "verdicts.json")
+	steps := Select(nil, Gate, []string{"a"})
+	programs := t.TempDir()
+	t.Setenv("PATH", programs+":"+os.Getenv("PATH"))
+	boot := func(kernel string) {
+		p.Store = t.TempDir()
+		p.must(os.WriteFile(filepath.Join(programs, "uname"), []byte("#!/bin/sh\necho "+kernel), 0o755))
+	}
+	boot("6.1.0")
+	p.expect(t.Context(), steps, "a", nil)
+	boot("6.12.0")
+	p.expect(t.Context(), steps, "", nil)
+	p.says(`reused from .* on kernel 6\.1\.0\n`)
 }
 
 func TestWhatIsNoFileForVerdicts(t *testing.T) {
