@@ -186,3 +186,21 @@ func TestSickLearnerSaysSoDuringAComparison(t *testing.T) {
 	s.Why = HashDiffers
 	same(t, "the last comparison has found a difference", tick(true, 1), HashDiffers)
 }
+
+// A link that fails the comparison can fail the member list too, and is the cause of both.
+func TestSickLearnerSaysSoWithoutAMemberList(t *testing.T) {
+	afterFailure := func(lossy bool) Reason {
+		s := representative(CatchingUp)
+		s.P.HoldFirst = 1
+		s.Excused = false
+		s.LossAge = 0
+		s.SiteAction = Compare
+		s.Why = HashDiffers
+		s.List.OK = false
+		s.Obs.LossyLink = lossy
+		s, _ = Step(s, Event{Kind: Compared, Outcome: Failed})
+		return s.Why
+	}
+	same(t, "a lossy link", afterFailure(true), NotKeepingUp)
+	same(t, "a sound link", afterFailure(false), HashDiffers)
+}
