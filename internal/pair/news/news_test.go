@@ -152,6 +152,32 @@ func TestOnlyAnUnplannedClaimIsATakeover(t *testing.T) {
 	check("the other member took over", true)
 }
 
+// A drained member can read its removal in the member list before it reads the drain's claim.
+func TestRemovedMemberReadsTheRecordBeforeItNamesItsRole(t *testing.T) {
+	var s failover.State
+	s.Phase = failover.Lost
+	s.Obs.Member = 2
+	s.Rec = failover.Create("r", 7, failover.Stamp{})
+	s.RecStatus = failover.Readable
+	s.Why = failover.RecordUnread
+	last := Role{Sentence: "this member has no leader, and accepts no writes"}
+	if r := RoleOf(&s, last); r != last {
+		t.Errorf("with the record from before the removal: %+v", r)
+	}
+	for _, why := range []failover.Reason{failover.RemovedByHand, failover.RecordUnavailable} {
+		unexplained := s
+		unexplained.Why = why
+		if r := RoleOf(&unexplained, last); !strings.Contains(r.Sentence, "out of the pair") || !r.IsWarning {
+			t.Errorf("%v: %+v", why, r)
+		}
+	}
+	s.Rec = failover.DrainClaim(s.Rec, arbiter.Member{ID: 1}, arbiter.Position{Index: 9, Term: 2},
+		failover.Stamp{})
+	if r := RoleOf(&s, last); !strings.Contains(r.Sentence, "left the pair as planned") || r.IsWarning {
+		t.Errorf("with the drain's claim: %+v", r)
+	}
+}
+
 func TestClaimThatExtendsADrain(t *testing.T) {
 	var s failover.State
 	s.Phase = failover.Alone

@@ -69,7 +69,7 @@ func RoleOf(s *failover.State, last Role) Role {
 		role.isAlone = true
 		return role
 	case failover.Lost, failover.Fenced:
-		return outRole(s, isPlanned)
+		return outRole(s, isPlanned, last)
 	}
 	return last
 }
@@ -88,7 +88,7 @@ func aloneRole(s *failover.State, isPlanned bool) Role {
 	return Role{Sentence: "this member accepts writes alone"}
 }
 
-func outRole(s *failover.State, isPlanned bool) Role {
+func outRole(s *failover.State, isPlanned bool, last Role) Role {
 	otherIsAlone := s.Rec.Survivor.ID != 0 && !s.Rec.Names(s.Obs.Member) && s.Rec.WholeGeneration == 0
 	switch {
 	case otherIsAlone && isPlanned:
@@ -96,6 +96,8 @@ func outRole(s *failover.State, isPlanned bool) Role {
 	case otherIsAlone:
 		return Role{IsWarning: true,
 			Sentence: "the other member took over, and this member is out until it rejoins"}
+	case s.Why == failover.RecordUnread: // the last read of the record may be from before the removal
+		return last
 	}
 	return Role{IsWarning: !isPlanned,
 		Sentence: "this member is out of the pair, and must not accept writes"}
