@@ -162,13 +162,19 @@ func TestOnlyRemovalsAreRejected(t *testing.T) {
 	same(t, "what a failed read leaves", d.Removals(), Removals{})
 }
 
-// On a lossy link, one comparison can take longer than the whole hold-down.
-func TestSickLearnerSaysSoDuringAComparison(t *testing.T) {
+// comparingLearner is a learner whose hold-down has just begun, with a comparison under way.
+func comparingLearner() State {
 	s := representative(CatchingUp)
 	s.P.HoldFirst = 1
 	s.Excused = false
 	s.LossAge = 0
 	s.SiteAction = Compare
+	return s
+}
+
+// On a lossy link, one comparison can take longer than the whole hold-down.
+func TestSickLearnerSaysSoDuringAComparison(t *testing.T) {
+	s := comparingLearner()
 	s.Why = CatchingUpLog
 	tick := func(lossy bool, ticks uint32) Reason {
 		o := s.Obs
@@ -190,11 +196,7 @@ func TestSickLearnerSaysSoDuringAComparison(t *testing.T) {
 // A link that fails the comparison can fail the member list too, and is the cause of both.
 func TestSickLearnerSaysSoWithoutAMemberList(t *testing.T) {
 	afterFailure := func(lossy bool) Reason {
-		s := representative(CatchingUp)
-		s.P.HoldFirst = 1
-		s.Excused = false
-		s.LossAge = 0
-		s.SiteAction = Compare
+		s := comparingLearner()
 		s.Why = HashDiffers
 		s.List.OK = false
 		s.Obs.LossyLink = lossy
