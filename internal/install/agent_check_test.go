@@ -5,22 +5,26 @@ import (
 	"testing"
 
 	"twok/internal/daemon/check"
+	"twok/internal/pair/preflight"
 )
 
 func TestAGrowingPairShowsTheWarningsThatStay(t *testing.T) {
+	const all = preflight.SetByExistingState | preflight.SetByRestart | preflight.SetByMemberUpdate
 	for _, c := range []struct {
-		name             string
-		editsEtcd, shown bool
+		name  string
+		cured preflight.Trait
+		shown bool
 	}{
-		{"arbiter-probe", true, true}, {"arbiter-circular", true, true}, {"peer-certificate", true, true},
-		{"initial-cluster", false, true}, {"initial-cluster", true, false},
-		{"next-start", false, true}, {"next-start", true, false},
-		{"token", false, false},
+		{"arbiter-probe", all, true}, {"arbiter-circular", all, true},
+		{"peer-certificate", all, true}, {"dependents", all, true},
+		{"initial-cluster", preflight.SetByRestart, true}, {"initial-cluster", all, false},
+		{"next-start", 0, true}, {"next-start", all, false},
+		{"token", 0, false},
 	} {
 		for _, stage := range []Stage{Single, Joining} {
 			in, log := reinstalling(t)
 			in.options.Stage = stage
-			in.editsEtcd = c.editsEtcd
+			in.cured = c.cured
 			warning := check.Result{Name: c.name, State: check.Warning, Detail: "CAUSE", Remedy: "CURE"}
 			noError(t, in.showChecks(nil, []check.Result{warning}))
 			shown := strings.Contains(log.String(), "CAUSE") && strings.Contains(log.String(), "CURE")

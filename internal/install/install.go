@@ -12,6 +12,7 @@ import (
 	"twok/internal/daemon/setting"
 	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/install/systemd"
+	"twok/internal/pair/preflight"
 	"twok/internal/ui"
 )
 
@@ -75,8 +76,8 @@ type installation struct {
 
 	hooksEtcd bool // etcd's own unit gets a drop-in
 	move      move
-	dataDir   string // etcd's
-	editsEtcd bool   // the caller restarts etcd with new settings after the check
+	dataDir   string          // etcd's
+	cured     preflight.Trait // what the caller puts right after the check
 
 	checkEnv []string // what the unit adds to the settings, which the check needs too
 	checkDir string   // the unit's working directory, likewise

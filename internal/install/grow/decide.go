@@ -13,6 +13,7 @@ import (
 	etcdapi "twok/internal/etcd/api"
 	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/install/etcdunit"
+	"twok/internal/pair/preflight"
 )
 
 // This file decides which of etcd's settings change. It does no I/O.
@@ -208,6 +209,18 @@ func decideFirst(values map[string]string, at address, peer etcdsettings.Endpoin
 		d.setCluster()
 	}
 	return d, err
+}
+
+// curedByInit returns the traits of the checks that pass once the first member is prepared.
+func (d *draft) curedByInit(restarts bool) preflight.Trait {
+	cured := preflight.SetByMemberUpdate
+	if restarts {
+		cured |= preflight.SetByRestart
+	}
+	if restarts && d.values["initial-cluster-state"] == "existing" {
+		cured |= preflight.SetByExistingState
+	}
+	return cured
 }
 
 // unguarded names those of the ports that anybody can use who reaches the machine.

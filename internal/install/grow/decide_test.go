@@ -6,6 +6,7 @@ import (
 
 	etcdapi "twok/internal/etcd/api"
 	etcdsettings "twok/internal/etcd/settings"
+	"twok/internal/pair/preflight"
 )
 
 func valuesOf(text string) map[string]string {
@@ -55,6 +56,37 @@ func TestFirstMember(t *testing.T) {
 				t.Errorf("a second run: changes %v, error %v", again.changes, err)
 			}
 		})
+	}
+}
+
+func TestInitHidesOnlyTheWarningsThatItCures(t *testing.T) {
+	const reachable = "listen-client-urls=http://0.0.0.0:2379 advertise-client-urls=http://a:2379 " +
+		"listen-peer-urls=http://0.0.0.0:2380 initial-advertise-peer-urls=http://a:2380"
+	const existing = reachable + " initial-cluster-state=existing"
+	for name, c := range map[string]struct {
+		has      string
+		restarts bool
+		cured    string
+	}{
+		"twok changes the URLs":     {"", true, "initial-cluster next-start addresses"},
+		"the user has changed them": {reachable, true, "next-start addresses"},
+		"and the state too":         {existing, true, "initial-cluster next-start addresses"},
+		"and has restarted etcd":    {reachable, false, "addresses"},
+	} {
+		d, err := decideFirst(valuesOf(c.has), address{host: "a", ip: "192.0.2.1"},
+			etcdsettings.Endpoint{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var cured []string
+		for _, check := range []string{"initial-cluster", "next-start", "addresses", "dependents"} {
+			if preflight.Is(check, d.curedByInit(c.restarts)) {
+				cured = append(cured, check)
+			}
+		}
+		if got := strings.Join(cured, " "); got != c.cured {
+			t.Errorf("%s: %q, want %q", name, got, c.cured)
+		}
 	}
 }
 

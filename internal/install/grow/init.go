@@ -119,9 +119,7 @@ func (f *first) prepare(ctx context.Context) (Result, error) {
 		f.showPlan()
 		return Result{}, agent.Print(f.Print)
 	}
-	if f.edit != nil {
-		agent.ExpectEtcdEdit()
-	}
+	agent.ExpectCure(f.draft.curedByInit(f.edit != nil))
 	if err := agent.Check(ctx); err != nil {
 		return Result{}, err
 	}

@@ -67,7 +67,7 @@ var checks = []Check{
 			"writes would be blocked until it has stopped",
 		Remedy: "use Wants= instead of Requires= in the client's unit"},
 	{Name: "initial-cluster", evaluate: checkInitialCluster, needs: aProcess,
-		Is: ofProcess | SetByGrowth,
+		Is: ofProcess | SetByExistingState,
 		Meaning: "on an empty disk etcd would not bootstrap a new cluster, as it does if " +
 			"`--initial-cluster` lists only this member",
 		Remedy: "set etcd's --initial-cluster-state to existing or, if the two members were " +
@@ -75,7 +75,7 @@ var checks = []Check{
 			"flags, so you need not restart it. A kubelet does restart it when etcd.yaml changes, so in " +
 			"that case edit one node at a time"},
 	{Name: "next-start", Bars: true, evaluate: checkNextStart, needs: aProcess,
-		Is: ofProcess | WarnsOfNewStart | SetByGrowth,
+		Is: ofProcess | WarnsOfNewStart | SetByRestart,
 		Meaning: "etcd's next start will succeed: its binary accepts its flags (tested with " +
 			"`--version`), and its binary, unit and configuration are unchanged since it started. After a " +
 			"change, the other member takes over first",
@@ -120,7 +120,7 @@ var checks = []Check{
 			"port accepts the agent's messages. `--check` recommends it where a restart is slow",
 		Remedy: "configure the agent with etcd's own peer port and peer certificate, or set " +
 			"--takeover restart"},
-	{Name: "addresses", evaluate: checkAddresses, Is: ofProcess | SetByGrowth, needs: anAnswer,
+	{Name: "addresses", evaluate: checkAddresses, Is: ofProcess | SetByMemberUpdate, needs: anAnswer,
 		Meaning: "the member list and etcd's flags have the same peer URLs for this member",
 		Remedy:  "correct the one that is wrong: the flag, or the list with etcdctl member update"},
 	{Name: "other-member", evaluate: checkOtherMember, Is: OfPair, needs: anotherVoter,

@@ -22,7 +22,9 @@ const (
 	Urgent                               // its warning can mean two writers
 	SetByDropIn                          // passes once etcd's unit has twok's drop-in
 	RefusedUntilDropIn                   // at most warns once etcd's unit has that drop-in
-	SetByGrowth                          // is about settings of etcd that twok pair changes
+	SetByExistingState                   // passes once etcd runs with --initial-cluster-state existing
+	SetByRestart                         // compares the running etcd with its next start
+	SetByMemberUpdate                    // passes once the member list has etcd's peer URLs
 
 	ofFiles        // sees nothing on a disk that has failed, or in a closed data directory
 	ofProcess      // needs etcd's process, which is found by its database

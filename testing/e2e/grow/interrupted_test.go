@@ -2,6 +2,7 @@ package grow
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -185,4 +186,22 @@ func TestSettingsThatCannotBeUsed(t *testing.T) {
 	w.same(w.b, "cat /etc/etcd.json; "+etcdProcess, func() {
 		w.says(w.b, initAnyway, 1, "cannot edit", "--listen-peer-urls=")
 	})
+}
+
+// The user has set etcd's URLs, and has restarted it only on b.
+func TestWarningsAfterTheUsersOwnChanges(t *testing.T) {
+	w := newDefaults(t, "3.6")
+	for _, m := range w.members() {
+		m.Run(fmt.Sprintf(`printf '%%s\n' ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379 \
+			ETCD_LISTEN_PEER_URLS=http://0.0.0.0:2380 ETCD_ADVERTISE_CLIENT_URLS=%s \
+			ETCD_INITIAL_ADVERTISE_PEER_URLS=http://%s:2380 >>/etc/default/etcd`,
+			w.url(m), w.net.Host(m.Name)))
+	}
+	w.b.Run("systemctl restart etcd")
+	for _, m := range w.members() {
+		out := m.Says(lab.Pasting(w.token, initAnyway), 0, "initial-cluster")
+		if strings.Count(out, "WARNING") != 1 {
+			t.Errorf("on %s, only the warning of initial-cluster stays true:\n%s", m.Name, out)
+		}
+	}
 }
