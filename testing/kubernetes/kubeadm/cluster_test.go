@@ -371,6 +371,14 @@ func (c *cluster) kubectl(args string) string {
 	return c.a.Eventually("kubectl --kubeconfig " + c.kubeconfig + " --request-timeout 20s " + args)
 }
 
+// restartKubelets ends the back-off of the control plane. Each trial makes some of its containers
+// exit, so they would start later in each trial than in the one before.
+func (c *cluster) restartKubelets() {
+	for _, m := range c.controlPlane {
+		m.Run("systemctl restart kubelet")
+	}
+}
+
 // cut lets nothing pass between two groups of sites.
 func (c *cluster) cut(these, those string) {
 	for from := range strings.FieldsSeq(these) {

@@ -86,7 +86,10 @@ func (c *databaseCluster) arrange(f siteFault, operator *lab.Machine) map[string
 	if f.partition {
 		primaries = map[string]*lab.Machine{"db": c.a, "other": c.b}
 	}
-	c.endBackOffs()
+	c.restartKubelets()
+	time.Sleep(20 * time.Second) // a kubelet that starts reports its pods as not ready until their probes pass
+	// A new leader gives each node its whole grace period again, which delays a failover.
+	c.moveLeader("kube-controller-manager", operator)
 	c.moveOperator(operator)
 	c.awaitDatabases()
 	for name, node := range primaries {

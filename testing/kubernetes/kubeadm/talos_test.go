@@ -84,9 +84,7 @@ func (c *cluster) passesCheck() {
 // playLikeTalos keeps a away for 40 s. In that time only the watchers can bring its Deployment back.
 func (c *cluster) playLikeTalos(mode, fault string) {
 	c.step(mode + "/" + fault)
-	for _, m := range c.controlPlane { // each play makes the leaders exit, and their back-off would grow
-		m.Run("systemctl restart kubelet")
-	}
+	c.restartKubelets()
 	c.prepareLoss(c.a, c.a, c.b)
 	pods := func() string { return c.podsOf("single") + c.podsOf("stateful") + c.podsOf("spread") }
 	before, began := pods(), time.Now()
