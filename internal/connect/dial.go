@@ -16,7 +16,8 @@ const Timeout = 4 * time.Second
 const redialAfter = 300 * time.Millisecond
 
 // Dial makes a TCP connection to host:port. While no attempt has ended, it begins another one every
-// 300 ms. The first that ends decides.
+// 300 ms. The first that ends decides. If Dial fails at the deadline of ctx, then ctx has ended, so
+// a caller can tell a timeout from a refusal by ctx.Err.
 func Dial(ctx context.Context, address string) (net.Conn, error) {
 	return dial(ctx, &net.Dialer{}, address)
 }
@@ -49,6 +50,9 @@ func dial(ctx context.Context, d *net.Dialer, address string) (net.Conn, error) 
 		}
 		select {
 		case a := <-first:
+			if deadline, ok := ctx.Deadline(); ok && a.err != nil && !time.Now().Before(deadline) {
+				<-ctx.Done() // the socket has a timer of its own, which often fires first
+			}
 			return a.conn, a.err
 		case <-again:
 		}

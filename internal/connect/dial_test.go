@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// A listener whose queue is full drops each SYN, as a partition does. The kernel would try again after
-// 1, 3 and 7 seconds.
-func TestDialDoesNotWaitForTheKernel(t *testing.T) {
+// fullListener drops each SYN, as a partition does, because its queue is full.
+func fullListener(t *testing.T) net.Listener {
+	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
+	t.Cleanup(func() { l.Close() })
 	raw, err := l.(*net.TCPListener).SyscallConn()
 	if err == nil {
 		var shortened error
@@ -30,8 +30,26 @@ func TestDialDoesNotWaitForTheKernel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer queued.Close()
+	t.Cleanup(func() { queued.Close() })
+	return l
+}
 
+func TestDialTimesOutWithItsContext(t *testing.T) {
+	l := fullListener(t)
+	for range 200 { // the timers of the socket and of the context fire in either order
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		_, err := Dial(ctx, l.Addr().String())
+		ended := ctx.Err()
+		cancel()
+		if err == nil || ended == nil {
+			t.Fatalf("Dial returns %v, and the error of its context is %v", err, ended)
+		}
+	}
+}
+
+// The kernel would try again after 1, 3 and 7 seconds.
+func TestDialDoesNotWaitForTheKernel(t *testing.T) {
+	l := fullListener(t)
 	attempts := make(chan struct{}, 100)
 	counting := &net.Dialer{Control: func(string, string, syscall.RawConn) error {
 		attempts <- struct{}{}
