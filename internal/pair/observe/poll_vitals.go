@@ -40,6 +40,7 @@ type vitalSigns struct {
 	// other member still answered, over a link that may lose packets. That shows a lossy link sooner
 	// than the few probes that it allows.
 	workedAt, unevenAt time.Time
+	pairedAt           time.Time // when etcd last showed two voters
 	// answeredAt is when the local etcd answered its last probe. Zero: it was not asked, or was down.
 	answeredAt time.Time
 	answeredBy etcdprocess.StartID
@@ -144,15 +145,28 @@ func (p *Poller) pollVitals(ctx context.Context, _ int) {
 	p.testCalls(ctx, now)
 }
 
+// inPair says whether this member may race with another voter. An etcd that is restarted in an
+// outage shows no members until it has a leader. Nor does that of a member that has lost, so the
+// last list counts only for a while. p.mu is held.
+func (p *Poller) inPair(now time.Time) bool {
+	if p.obs.Voters.Count == 0 && !p.obs.Learner {
+		return now.Sub(p.vitals.pairedAt) < troubleLasts
+	}
+	return p.obs.Voters.Count == 2
+}
+
 // isUneven says whether the pair has recently had an outage that was no clean break. p.mu is held.
 func (p *Poller) isUneven(now time.Time) bool {
-	return p.obs.Voters.Count == 2 && now.Sub(p.vitals.unevenAt) < troubleLasts
+	return p.inPair(now) && now.Sub(p.vitals.unevenAt) < troubleLasts
 }
 
 // testCalls reads the record, to find out which end of a bad link is the cause. p.mu is held.
 func (p *Poller) testCalls(ctx context.Context, now time.Time) {
 	v := &p.vitals
-	if p.obs.Etcd != failover.EtcdNoLeader && !p.stalled(now) || p.obs.Voters.Count != 2 {
+	if p.obs.Voters.Count == 2 {
+		v.pairedAt = now
+	}
+	if p.obs.Etcd != failover.EtcdNoLeader && !p.stalled(now) || !p.inPair(now) {
 		v.workedAt = now
 	}
 	urgent := p.other.lastContact.After(v.workedAt) && v.link.MayLose()
@@ -160,7 +174,7 @@ func (p *Poller) testCalls(ctx context.Context, now time.Time) {
 		v.unevenAt = now
 	}
 	// A store may charge for each read. So these end when there is no claim left to order.
-	rivals := p.obs.Voters.Count == 2 && now.Sub(p.other.lastContact) < troubleLasts
+	rivals := p.inPair(now) && now.Sub(p.other.lastContact) < troubleLasts
 	limit, known := v.calls.LateAfter()
 	switch {
 	case !v.link.Suspect() && !p.isUneven(now):
@@ -186,13 +200,17 @@ func (p *Poller) OnUsualRead(took time.Duration) {
 }
 
 func (p *Poller) testArbiter(ctx context.Context, limit time.Duration) {
-	call, cancel := context.WithTimeout(ctx, limit)
+	deadline := time.Now().Add(limit)
+	call, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	_, _, err := p.cfg.Arbiter.Read(call)
+	// The clock decides, because a store's client may time out a moment before its context does. A
+	// refusal in time is no loss.
+	late := err != nil && !time.Now().Before(deadline)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if ctx.Err() == nil {
-		p.vitals.calls.Tested(err != nil && call.Err() != nil) // a refusal in time is no loss
+		p.vitals.calls.Tested(late)
 	}
 }
 

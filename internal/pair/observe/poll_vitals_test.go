@@ -2,6 +2,7 @@ package observe
 
 import (
 	"context"
+	"os"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,6 +22,48 @@ func (slowArbiter) Read(ctx context.Context) ([]byte, arbiter.Version, error) {
 	return nil, arbiter.Version{}, ctx.Err()
 }
 
+// socketTimeout is an arbiter whose client gives up at the deadline by a timer of its own, which
+// may fire before the context's.
+type socketTimeout struct{}
+
+func (socketTimeout) Read(ctx context.Context) ([]byte, arbiter.Version, error) {
+	deadline, _ := ctx.Deadline()
+	time.Sleep(time.Until(deadline))
+	return nil, arbiter.Version{}, os.ErrDeadlineExceeded
+}
+
+// refusingArbiter fails each read at once.
+type refusingArbiter struct{}
+
+func (refusingArbiter) Read(context.Context) ([]byte, arbiter.Version, error) {
+	return nil, arbiter.Version{}, arbiter.ErrUnavailable
+}
+
+// pollerInOutage has no leader beside a member that answers. Its last probe was late.
+func pollerInOutage(cfg Config, linkLoses bool) *Poller {
+	p := NewPoller(cfg, &statefile.File{}, notBlank)
+	p.obs.Etcd = failover.EtcdNoLeader
+	p.obs.Voters.Count = 2
+	p.OnUsualRead(time.Millisecond)
+	p.vitals.link.Answered(time.Now(), time.Millisecond, cfg.stall(), false)
+	p.vitals.link.Answered(time.Now(), 300*time.Millisecond, cfg.stall(), linkLoses)
+	return p
+}
+
+// impairedAfter lets the poller test the arbiter so many times, and returns its verdict.
+func impairedAfter(t *testing.T, p *Poller, polls int) bool {
+	for range polls {
+		time.Sleep(vitalsInterval)
+		p.other.lastContact = time.Now()
+		p.mu.Lock()
+		p.testCalls(t.Context(), time.Now())
+		p.mu.Unlock()
+		p.other.probes.Wait()
+	}
+	o, _ := p.TakeObservation()
+	return o.Impaired
+}
+
 // In an outage beside a member that answers, late calls to the arbiter show a bad network only if
 // the link to that member loses packets too.
 func TestLateCallsAloneDoNotImpair(t *testing.T) {
@@ -28,24 +71,78 @@ func TestLateCallsAloneDoNotImpair(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			cfg := testConfig(t, silentEtcd{})
 			cfg.Arbiter = slowArbiter{}
-			p := NewPoller(cfg, &statefile.File{}, notBlank)
-			p.obs.Etcd = failover.EtcdNoLeader
-			p.obs.Voters.Count = 2
-			p.OnUsualRead(time.Millisecond)
-			p.vitals.link.Answered(time.Now(), time.Millisecond, cfg.stall(), false)
-			p.vitals.link.Answered(time.Now(), 300*time.Millisecond, cfg.stall(), linkLoses)
-			for range 10 {
-				p.other.lastContact = time.Now()
-				p.mu.Lock()
-				p.testCalls(t.Context(), time.Now())
-				p.mu.Unlock()
-				p.other.probes.Wait()
-			}
-			if o, _ := p.TakeObservation(); o.Impaired != linkLoses {
-				t.Errorf("the link loses packets: %t, and impaired is %t", linkLoses, o.Impaired)
+			if impaired := impairedAfter(t, pollerInOutage(cfg, linkLoses), 10); impaired != linkLoses {
+				t.Errorf("the link loses packets: %t, and impaired is %t", linkLoses, impaired)
 			}
 		})
 	}
+}
+
+// A call is late by the time that it took, whichever timer has ended it.
+func TestEveryTimeoutIsLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig(t, silentEtcd{})
+		cfg.Arbiter = socketTimeout{}
+		for range 100 { // the two timers are due at the same moment, and fire in either order
+			if !impairedAfter(t, pollerInOutage(cfg, true), 3) {
+				t.Fatal("three calls have timed out beside a link that loses packets, and the site is sound")
+			}
+		}
+		cfg.Arbiter = refusingArbiter{}
+		if impairedAfter(t, pollerInOutage(cfg, true), 10) {
+			t.Error("refusals that came in time count as lost packets")
+		}
+	})
+}
+
+// An etcd that was restarted in an outage shows no members until it has a leader. Its site is as
+// sick as before, and can still be found so. A learner shows none either, but races with nobody.
+func TestRestartOfEtcdKeepsTheVerdict(t *testing.T) {
+	for _, testsBefore := range []int{1, 10} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg := testConfig(t, silentEtcd{})
+			cfg.Arbiter = slowArbiter{}
+			p := pollerInOutage(cfg, true)
+			found := impairedAfter(t, p, testsBefore)
+			p.obs.SetSilent(failover.EtcdUnreachable)
+			if impairedAfter(t, p, 1) != found {
+				t.Errorf("impaired was %t, and the restart has changed that", found)
+			}
+			p.obs.SetSilent(failover.EtcdNoLeader)
+			if !impairedAfter(t, p, 10) {
+				t.Errorf("with %d tests before the restart, the site is sound after it", testsBefore)
+			}
+			p.obs.Etcd = failover.EtcdHasLeader
+			p.obs.Learner = true
+			if impairedAfter(t, p, 1) {
+				t.Error("the outage before its rejoin holds the learner back")
+			}
+		})
+	}
+}
+
+// countingArbiter counts its reads.
+type countingArbiter struct{ reads *int }
+
+func (a countingArbiter) Read(context.Context) ([]byte, arbiter.Version, error) {
+	*a.reads++
+	return nil, arbiter.Version{}, nil
+}
+
+// A store may charge for each read, and a member that has lost may stay without a leader for days.
+func TestLostMemberStopsTestingTheArbiter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig(t, silentEtcd{})
+		reads := 0
+		cfg.Arbiter = countingArbiter{&reads}
+		p := pollerInOutage(cfg, true)
+		impairedAfter(t, p, 1)
+		p.obs.SetSilent(failover.EtcdNoLeader)
+		impairedAfter(t, p, 3000)
+		if reads < 2 || reads > 101 {
+			t.Errorf("%d reads in ten minutes without a member list, want 2 to 101", reads)
+		}
+	})
 }
 
 // slowReads is an etcd whose linearizable reads take so long.

@@ -6,17 +6,22 @@ import (
 	"fmt"
 	"time"
 
+	"twok/testing/chaos/trace"
 	"twok/testing/lab"
 	"twok/testing/lab/cluster"
 	"twok/testing/lab/network"
 )
+
+// installedClaimAfter is the installer's claim-after.
+const installedClaimAfter = 5 * time.Second
 
 // sick are the faults of members that are slow or lossy, and alive. They have the installer's timing.
 func sick() []Fault {
 	allRoles := []string{Leader, Follower, Pair}
 	installed := func(o *cluster.Options) {
 		o.Real = true
-		o.AgentFlags = append(o.AgentFlags, "--claim-after", "5s", "--hold-down", "5s")
+		o.AgentFlags = append(o.AgentFlags, "--claim-after", installedClaimAfter.String(),
+			"--hold-down", "5s")
 	}
 	return []Fault{
 		{
@@ -35,9 +40,9 @@ func sick() []Fault {
 		},
 		{
 			Name: "sick-network", Roles: allRoles, Needs: Needs{Namespaces: true}, Prepare: installed,
-			About: "a site loses 40 % of its packets: the other member takes over, once",
+			About: "a site loses 40 % of its packets: it lets the other member claim first",
 			Run: func(ctx context.Context, s *Stage) error {
-				return s.whileSick(ctx, cluster.LossySite(network.Loss40), 1, s.healthySiteWins)
+				return s.whileSick(ctx, cluster.LossySite(network.Loss40), 1, s.lossySiteWaits)
 			},
 		},
 		{
@@ -133,6 +138,48 @@ func (s *Stage) healthySiteWins(ctx context.Context) error {
 		return err
 	}
 	return errors.Join(s.CheckSurvivor(ctx, s.Other()), s.Writes(ctx, 80))
+}
+
+// lossySiteWaits is healthySiteWins for packets that are lost by chance. Heartbeats that get
+// through can hide the outage from the healthy site for so long that the lossy one takes over. That
+// one must then have found itself impaired, and have waited (P20).
+func (s *Stage) lossySiteWaits(ctx context.Context) error {
+	if s.Role == Pair {
+		return s.healthySiteWins(ctx)
+	}
+	sickAt := time.Now()
+	if err := s.WaitForConfirmation(ctx); err != nil {
+		return err
+	}
+	rec, err := s.Record(ctx)
+	if err != nil {
+		return err
+	}
+	if rec.Survivor.Name == s.Target {
+		claimedAt := time.UnixMilli(rec.ClaimedAt)
+		impaired, err := s.targetWasImpaired(claimedAt)
+		if err != nil {
+			return err
+		}
+		waited := claimedAt.Sub(sickAt).Round(time.Millisecond)
+		if !impaired || waited < 2*installedClaimAfter {
+			return fmt.Errorf("%s loses packets, and has claimed after %v; impaired: %t",
+				s.Target, waited, impaired)
+		}
+		s.Note("the lossy site has taken over, after %v", waited)
+	}
+	return s.Writes(ctx, 80)
+}
+
+// targetWasImpaired returns the last verdict of the target's agent before that time.
+func (s *Stage) targetWasImpaired(at time.Time) (impaired bool, err error) {
+	lines, err := trace.Read(s.Site(s.Target).Trace, s.Site(s.Other()).Trace)
+	for _, l := range lines {
+		if l.Site == 0 && l.At < at.UnixNano() && l.Event == "tick" {
+			impaired = l.In.Obs.Impaired
+		}
+	}
+	return impaired, err
 }
 
 func (s *Stage) learnerWaits(ctx context.Context) error {
