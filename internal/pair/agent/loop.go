@@ -200,7 +200,8 @@ func (l *loop) step(e failover.Event) []failover.Action {
 	}
 	if e.Kind == failover.Tick {
 		sameEtcd := etcd.Running && observe.ProcessID(etcd) == next.Obs.StartID
-		l.setIdle(next.Whole() && next.Obs.Contact && sameEtcd && !a.poller.InDoubt())
+		calm := next.Downtime == 0 && !a.poller.InDoubt() // an idle agent sees the next outage late
+		l.setIdle(next.Whole() && next.Obs.Contact && sameEtcd && calm)
 	}
 	if next.Whole() && next.Obs.Ineligible == failover.DataUnchecked {
 		a.inspector.WakeRehearsal()

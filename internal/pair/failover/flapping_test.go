@@ -32,6 +32,23 @@ func TestOutagesAreCounted(t *testing.T) {
 	}
 }
 
+// The count is the same as if the stall had been seen from its beginning.
+func TestStallCountsFromItsBeginning(t *testing.T) {
+	serves := obsOf(EtcdHasLeader)
+	stalled := edited(serves, func(o *Obs) { o.Stalled = true })
+	late := edited(stalled, func(o *Obs) { o.StallAge = 4 })
+	for _, before := range []Flapping{{}, {Downtime: 4, Outages: 1}, {Downtime: 9, Outages: 2}} {
+		got := before.after(&serves, &serves, 3, testParams).after(&serves, &late, 1, testParams)
+		same(t, "seen at its fourth tick", got, before.after(&serves, &stalled, 4, testParams))
+		for _, ticks := range []uint32{4, 5} {
+			same(t, "within one long tick", before.after(&serves, &late, ticks, testParams),
+				before.after(&serves, &stalled, ticks, testParams))
+		}
+		same(t, "within an outage", before.after(&stalled, &late, 1, testParams),
+			before.after(&stalled, &stalled, 1, testParams))
+	}
+}
+
 // A long outage is forgotten after twice claim-after and the head start. But the count must reach
 // the longest wait of a claim, with the time that a live one gives etcd to report the outage.
 func TestDowntimeIsBounded(t *testing.T) {

@@ -174,7 +174,7 @@ func (p *Poller) TakeObservation() (o failover.Obs, readNow bool) {
 	o.PeerPreferred = p.peerPreferred
 	o.PeerWhy = p.peerWhy
 	o.Outranked = isAbout(p.stateFile.Site().Outranked, &o)
-	o.Stalled = p.stalled(time.Now())
+	o.Stalled, o.StallAge = p.takeStall(time.Now())
 	sick := p.sickness(time.Now())
 	o.Impaired = sick.impaired
 	o.LossyLink = sick.lossyLink

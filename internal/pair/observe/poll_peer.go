@@ -156,3 +156,20 @@ func (p *Poller) stalled(now time.Time) bool {
 	}
 	return p.vitals.quorum.Stalled(now, max(grace, p.readDelay()), p.cfg.Election)
 }
+
+// takeStall returns Obs.Stalled and Obs.StallAge. A slow read looks like a stall at first, so a
+// stall reaches back only as far as the other member's silence confirms it. p.mu is held.
+func (p *Poller) takeStall(now time.Time) (stalled bool, age uint32) {
+	v := &p.vitals
+	wasStalled := v.stallIsShown
+	v.stallIsShown = p.stalled(now)
+	if !v.stallIsShown {
+		return false, 0
+	}
+	unseen := min(v.quorum.StallAge(now), now.Sub(p.other.lastContact), now.Sub(v.stallShownAt))
+	v.stallShownAt = now
+	if wasStalled || p.other.readsWork {
+		return true, 0
+	}
+	return true, uint32(unseen / p.cfg.Tick)
+}

@@ -41,6 +41,8 @@ type vitalSigns struct {
 	// than the few probes that it allows.
 	workedAt, unevenAt time.Time
 	pairedAt           time.Time // when etcd last showed two voters
+	stallShownAt       time.Time // of the last observation with a stall
+	stallIsShown       bool      // that one is the latest
 	// answeredAt is when the local etcd answered its last probe. Zero: it was not asked, or was down.
 	answeredAt time.Time
 	answeredBy etcdprocess.StartID
@@ -147,10 +149,10 @@ func (p *Poller) pollVitals(ctx context.Context, _ int) {
 
 // inPair says whether this member may race with another voter. An etcd that is restarted in an
 // outage shows no members until it has a leader. Nor does that of a member that has lost, so the
-// last list counts only for a while. p.mu is held.
+// last list counts only for longer than an impaired member waits with its claim. p.mu is held.
 func (p *Poller) inPair(now time.Time) bool {
 	if p.obs.Voters.Count == 0 && !p.obs.Learner {
-		return now.Sub(p.vitals.pairedAt) < troubleLasts
+		return now.Sub(p.vitals.pairedAt) < max(troubleLasts, 4*p.cfg.ClaimAfter)
 	}
 	return p.obs.Voters.Count == 2
 }

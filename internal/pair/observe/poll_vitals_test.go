@@ -121,6 +121,23 @@ func TestRestartOfEtcdKeepsTheVerdict(t *testing.T) {
 	}
 }
 
+// An impaired member waits for twice claim-after, however long that is.
+func TestVerdictOutlastsTheWaitForAClaim(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig(t, silentEtcd{})
+		cfg.Arbiter = slowArbiter{}
+		cfg.ClaimAfter = 30 * time.Second
+		p := pollerInOutage(cfg, true)
+		impairedAfter(t, p, 10)
+		p.obs.SetSilent(failover.EtcdNoLeader)
+		for began := time.Now(); time.Since(began) < 3*cfg.ClaimAfter; {
+			if !impairedAfter(t, p, 1) {
+				t.Fatalf("the site is sound %v after the restart of its etcd", time.Since(began))
+			}
+		}
+	})
+}
+
 // countingArbiter counts its reads.
 type countingArbiter struct{ reads *int }
 
@@ -135,6 +152,7 @@ func TestLostMemberStopsTestingTheArbiter(t *testing.T) {
 		cfg := testConfig(t, silentEtcd{})
 		reads := 0
 		cfg.Arbiter = countingArbiter{&reads}
+		cfg.ClaimAfter = 5 * time.Second
 		p := pollerInOutage(cfg, true)
 		impairedAfter(t, p, 1)
 		p.obs.SetSilent(failover.EtcdNoLeader)
@@ -187,4 +205,56 @@ func TestQueueIsNoStall(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A stall reaches back to its first read, once, and only beside a member that has fallen silent.
+func TestAgeOfAStall(t *testing.T) {
+	for name, c := range map[string]struct {
+		eachTick func(*Poller)
+		want     uint32
+	}{
+		"the other member is silent": {func(*Poller) {}, 2},
+		"it answers":                 {func(p *Poller) { p.other.lastContact = time.Now() }, 0},
+		"only its port is silent":    {func(p *Poller) { p.other.readsWork = true }, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg := testConfig(t, silentEtcd{})
+			cfg.Tick = 50 * time.Millisecond
+			cfg.Election = time.Second
+			p := NewPoller(cfg, &statefile.File{}, notBlank)
+			p.vitals.quorum.Asked(time.Now())
+			var ages uint32
+			var o failover.Obs
+			for range 40 {
+				time.Sleep(cfg.Tick)
+				c.eachTick(p)
+				o, _ = p.TakeObservation()
+				ages += o.StallAge
+			}
+			if !o.Stalled || ages != c.want {
+				t.Errorf("%s: stalled %t, with ages of %d ticks, want %d", name, o.Stalled, ages, c.want)
+			}
+		})
+	}
+}
+
+// A link whose delay grows may hide a stall for a moment. What was shown is not counted again.
+func TestStallIsNotCountedTwice(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig(t, silentEtcd{})
+		cfg.Tick = 50 * time.Millisecond
+		p := NewPoller(cfg, &statefile.File{}, notBlank)
+		p.vitals.quorum.Asked(time.Now())
+		time.Sleep(3 * time.Second)
+		p.TakeObservation()
+		p.vitals.link.Answered(time.Now(), time.Second, cfg.stall(), false)
+		p.vitals.link.Answered(time.Now(), time.Second, cfg.stall(), false)
+		if o, _ := p.TakeObservation(); o.Stalled {
+			t.Fatal("the read has not yet had its four round trips")
+		}
+		time.Sleep(time.Second)
+		if o, _ := p.TakeObservation(); o.StallAge != 20 {
+			t.Errorf("the age is %d ticks, want the 20 since the stall was last shown", o.StallAge)
+		}
+	})
 }

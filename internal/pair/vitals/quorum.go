@@ -9,6 +9,7 @@ type Quorum struct {
 	commit       uint64
 	grewAt       [2]time.Time // the last two times at which the commit index was seen to grow
 	applying     bool         // a read would wait for this member's own work
+	workedAt     time.Time    // the last poll that showed a commit, or such work
 }
 
 // Asked takes in the beginning of a linearizable read.
@@ -26,8 +27,11 @@ func (q *Quorum) Polled(now time.Time, commit, applied uint64) {
 	if commit > q.commit {
 		q.grewAt = [2]time.Time{q.grewAt[1], now}
 	}
-	q.commit = commit
 	q.applying = applied < commit
+	if commit > q.commit || q.applying {
+		q.workedAt = now
+	}
+	q.commit = commit
 }
 
 // Stalled says whether a read has waited for longer than grace, while the pair has not committed at
@@ -40,6 +44,11 @@ func (q *Quorum) Stalled(now time.Time, grace, electionTimeout time.Duration) bo
 	steady := max(last.Sub(before), now.Sub(last)) <= electionTimeout
 	// A poll may show a commit from just before the trouble.
 	return !steady || last.Before(q.waitingSince.Add(grace/2))
+}
+
+// StallAge is for how long a pair that has stalled has shown no progress at all.
+func (q *Quorum) StallAge(now time.Time) time.Duration {
+	return min(now.Sub(q.waitingSince), now.Sub(q.workedAt))
 }
 
 // Elections are the last times at which etcd has lost its leader.

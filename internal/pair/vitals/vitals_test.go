@@ -134,6 +134,27 @@ func TestStalled(t *testing.T) {
 	}
 }
 
+// A stall is not older than its read, the last commit, or the member's own work.
+func TestStallAge(t *testing.T) {
+	for name, c := range map[string]struct {
+		commit, applied uint64
+		want            time.Duration
+	}{
+		"no progress":      {5, 5, 900 * ms},
+		"a commit":         {6, 6, 600 * ms},
+		"entries to apply": {5, 4, 600 * ms},
+	} {
+		var q Quorum
+		q.Polled(epoch, 5, 4)
+		q.Asked(epoch.Add(100 * ms))
+		q.Polled(epoch.Add(400*ms), c.commit, c.applied)
+		q.Polled(epoch.Add(500*ms), c.commit, c.commit)
+		if got := q.StallAge(epoch.Add(time.Second)); got != c.want {
+			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
 func TestSyncTime(t *testing.T) {
 	var d Disk
 	for _, c := range []struct {

@@ -142,7 +142,7 @@ func (s *Stage) healthySiteWins(ctx context.Context) error {
 
 // lossySiteWaits is healthySiteWins for packets that are lost by chance. Heartbeats that get
 // through can hide the outage from the healthy site for so long that the lossy one takes over. That
-// one must then have found itself impaired, and have waited (P20).
+// one must then have been the only one that found itself impaired, and have waited (P20).
 func (s *Stage) lossySiteWaits(ctx context.Context) error {
 	if s.Role == Pair {
 		return s.healthySiteWins(ctx)
@@ -157,26 +157,26 @@ func (s *Stage) lossySiteWaits(ctx context.Context) error {
 	}
 	if rec.Survivor.Name == s.Target {
 		claimedAt := time.UnixMilli(rec.ClaimedAt)
-		impaired, err := s.targetWasImpaired(claimedAt)
+		impaired, err := s.wereImpaired(claimedAt)
 		if err != nil {
 			return err
 		}
 		waited := claimedAt.Sub(sickAt).Round(time.Millisecond)
-		if !impaired || waited < 2*installedClaimAfter {
-			return fmt.Errorf("%s loses packets, and has claimed after %v; impaired: %t",
-				s.Target, waited, impaired)
+		if !impaired[0] || impaired[1] || waited < 2*installedClaimAfter {
+			return fmt.Errorf("%s loses packets, and has claimed after %v; impaired: %t, and %s: %t",
+				s.Target, waited, impaired[0], s.Other(), impaired[1])
 		}
 		s.Note("the lossy site has taken over, after %v", waited)
 	}
 	return s.Writes(ctx, 80)
 }
 
-// targetWasImpaired returns the last verdict of the target's agent before that time.
-func (s *Stage) targetWasImpaired(at time.Time) (impaired bool, err error) {
+// wereImpaired returns the last verdicts of the target's agent and the other one before that time.
+func (s *Stage) wereImpaired(at time.Time) (impaired [2]bool, err error) {
 	lines, err := trace.Read(s.Site(s.Target).Trace, s.Site(s.Other()).Trace)
 	for _, l := range lines {
-		if l.Site == 0 && l.At < at.UnixNano() && l.Event == "tick" {
-			impaired = l.In.Obs.Impaired
+		if l.At < at.UnixNano() && l.Event == "tick" {
+			impaired[l.Site] = l.In.Obs.Impaired
 		}
 	}
 	return impaired, err
