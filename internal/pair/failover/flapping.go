@@ -25,7 +25,7 @@ func (f Flapping) after(last, o *Obs, ticks uint32, p Params) Flapping {
 	case o.isOutage():
 		if !last.isOutage() {
 			f.Outages++
-			f.Downtime += f.unnoticed(o, ticks)
+			f.Downtime += f.unnoticed(o)
 		}
 		f.Outages = min(max(f.Outages, 1), p.FlapThreshold) // a count may begin within an outage
 		limit := max(2*(p.ClaimAfter+p.HeadStart), p.longestWait(o)+p.liveGrace())
@@ -40,12 +40,11 @@ func (f Flapping) after(last, o *Obs, ticks uint32, p Params) Flapping {
 
 // unnoticed is what the count lacks because a stall shows only after a read has waited for a while.
 // Those ticks were not added, and were even subtracted unless the count had run out.
-func (f Flapping) unnoticed(o *Obs, ticks uint32) uint32 {
-	earlier := o.StallAge - min(o.StallAge, ticks)
+func (f Flapping) unnoticed(o *Obs) uint32 {
 	if f.Downtime == 0 {
-		return earlier
+		return o.StalledBefore
 	}
-	return 2 * earlier
+	return 2 * o.StalledBefore
 }
 
 // flaps says whether the outages count together. One or two do not, so that a single short

@@ -36,14 +36,10 @@ func TestOutagesAreCounted(t *testing.T) {
 func TestStallCountsFromItsBeginning(t *testing.T) {
 	serves := obsOf(EtcdHasLeader)
 	stalled := edited(serves, func(o *Obs) { o.Stalled = true })
-	late := edited(stalled, func(o *Obs) { o.StallAge = 4 })
+	late := edited(stalled, func(o *Obs) { o.StalledBefore = 3 })
 	for _, before := range []Flapping{{}, {Downtime: 4, Outages: 1}, {Downtime: 9, Outages: 2}} {
 		got := before.after(&serves, &serves, 3, testParams).after(&serves, &late, 1, testParams)
 		same(t, "seen at its fourth tick", got, before.after(&serves, &stalled, 4, testParams))
-		for _, ticks := range []uint32{4, 5} {
-			same(t, "within one long tick", before.after(&serves, &late, ticks, testParams),
-				before.after(&serves, &stalled, ticks, testParams))
-		}
 		same(t, "within an outage", before.after(&stalled, &late, 1, testParams),
 			before.after(&stalled, &stalled, 1, testParams))
 	}

@@ -136,8 +136,8 @@ type Obs struct {
 
 	Contact bool // it has answered since the last tick
 	Stalled bool // after a sign of trouble, the pair neither commits nor answers a read (P26)
-	// StallAge is how many ticks ago a stall began, in the first observation that shows it.
-	StallAge uint32
+	// StalledBefore is for how many earlier ticks that stall has lasted without being shown.
+	StalledBefore uint32
 	// LossyLink says that the link to it loses so many packets that Raft's streams stall (P12).
 	LossyLink bool
 

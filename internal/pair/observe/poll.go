@@ -174,7 +174,7 @@ func (p *Poller) TakeObservation() (o failover.Obs, readNow bool) {
 	o.PeerPreferred = p.peerPreferred
 	o.PeerWhy = p.peerWhy
 	o.Outranked = isAbout(p.stateFile.Site().Outranked, &o)
-	o.Stalled, o.StallAge = p.takeStall(time.Now())
+	o.Stalled, o.StalledBefore = p.takeStall(time.Now())
 	sick := p.sickness(time.Now())
 	o.Impaired = sick.impaired
 	o.LossyLink = sick.lossyLink
@@ -255,10 +255,10 @@ func (p *Poller) Every(ctx context.Context, d time.Duration, f func(context.Cont
 // The local etcd is polled at one in IdleTicks of these probes.
 const IdleTicks = 5
 
-// idleState saves CPU time while the pair is whole, the other member has just answered, and the
-// local etcd is the one that was seen last. Then each probe of the other member ends in a tick, and
-// there are no other ticks. So the time since the last contact is as exact as ever, and a probe
-// without an answer ends the idle time.
+// idleState saves CPU time while the pair is whole, no outages are adding up, the other member has
+// just answered, and the local etcd is the one that was seen last. Then each probe of the other
+// member ends in a tick, and there are no other ticks. So the time since the last contact is as
+// exact as ever, and a probe without an answer ends the idle time.
 type idleState struct {
 	tick chan struct{} // of size one; see RequestTick
 

@@ -157,19 +157,20 @@ func (p *Poller) stalled(now time.Time) bool {
 	return p.vitals.quorum.Stalled(now, max(grace, p.readDelay()), p.cfg.Election)
 }
 
-// takeStall returns Obs.Stalled and Obs.StallAge. A slow read looks like a stall at first, so a
-// stall reaches back only as far as the other member's silence confirms it. p.mu is held.
-func (p *Poller) takeStall(now time.Time) (stalled bool, age uint32) {
+// takeStall returns Obs.Stalled and Obs.StalledBefore. A slow read looks like a stall at first, so
+// a stall reaches back only as far as the other member's probes have failed. It reaches back by
+// observations, because the clock also runs while the agent is suspended. p.mu is held.
+func (p *Poller) takeStall(now time.Time) (stalled bool, before uint32) {
 	v := &p.vitals
-	wasStalled := v.stallIsShown
-	v.stallIsShown = p.stalled(now)
-	if !v.stallIsShown {
-		return false, 0
+	stalled = p.stalled(now)
+	before = min(v.silentTicks, uint32(v.quorum.Waited(now)/p.cfg.Tick))
+	v.silentTicks = 0
+	switch {
+	case p.obs.PeerReachable || p.other.readsWork:
+		return stalled, 0
+	case stalled:
+		return true, before
 	}
-	unseen := min(v.quorum.StallAge(now), now.Sub(p.other.lastContact), now.Sub(v.stallShownAt))
-	v.stallShownAt = now
-	if wasStalled || p.other.readsWork {
-		return true, 0
-	}
-	return true, uint32(unseen / p.cfg.Tick)
+	v.silentTicks = before + 1
+	return false, 0
 }

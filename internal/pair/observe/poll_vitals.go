@@ -41,8 +41,7 @@ type vitalSigns struct {
 	// than the few probes that it allows.
 	workedAt, unevenAt time.Time
 	pairedAt           time.Time // when etcd last showed two voters
-	stallShownAt       time.Time // of the last observation with a stall
-	stallIsShown       bool      // that one is the latest
+	silentTicks        uint32    // the last observations that may yet turn out to be a stall
 	// answeredAt is when the local etcd answered its last probe. Zero: it was not asked, or was down.
 	answeredAt time.Time
 	answeredBy etcdprocess.StartID
@@ -175,8 +174,9 @@ func (p *Poller) testCalls(ctx context.Context, now time.Time) {
 	if urgent {
 		v.unevenAt = now
 	}
-	// A store may charge for each read. So these end when there is no claim left to order.
-	rivals := p.inPair(now) && now.Sub(p.other.lastContact) < troubleLasts
+	// A store may charge for each read. So these end when there may be no claim left to order.
+	recent := max(now.Sub(v.pairedAt), now.Sub(p.other.lastContact)) < troubleLasts
+	rivals := p.inPair(now) && recent
 	limit, known := v.calls.LateAfter()
 	switch {
 	case !v.link.Suspect() && !p.isUneven(now):

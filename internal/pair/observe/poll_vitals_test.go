@@ -152,7 +152,6 @@ func TestLostMemberStopsTestingTheArbiter(t *testing.T) {
 		cfg := testConfig(t, silentEtcd{})
 		reads := 0
 		cfg.Arbiter = countingArbiter{&reads}
-		cfg.ClaimAfter = 5 * time.Second
 		p := pollerInOutage(cfg, true)
 		impairedAfter(t, p, 1)
 		p.obs.SetSilent(failover.EtcdNoLeader)
@@ -207,54 +206,45 @@ func TestQueueIsNoStall(t *testing.T) {
 	}
 }
 
-// A stall reaches back to its first read, once, and only beside a member that has fallen silent.
-func TestAgeOfAStall(t *testing.T) {
+// A stall reaches back to its read, once, and only beside a member that has fallen silent.
+func TestStallReachesBack(t *testing.T) {
+	nothing := func(*Poller, int) {}
 	for name, c := range map[string]struct {
-		eachTick func(*Poller)
-		want     uint32
+		beforeTick func(p *Poller, n int)
+		want       uint32
 	}{
-		"the other member is silent": {func(*Poller) {}, 2},
-		"it answers":                 {func(p *Poller) { p.other.lastContact = time.Now() }, 0},
-		"only its port is silent":    {func(p *Poller) { p.other.readsWork = true }, 0},
+		"the other member is silent": {nothing, 4},
+		"it answers":                 {func(p *Poller, _ int) { p.obs.PeerReachable = true }, 0},
+		"it falls silent later":      {func(p *Poller, n int) { p.obs.PeerReachable = n < 3 }, 1},
+		"only its port is silent":    {func(p *Poller, _ int) { p.other.readsWork = true }, 0},
+		"the agent is suspended": {func(_ *Poller, n int) {
+			if n == 2 {
+				time.Sleep(time.Minute)
+			}
+		}, 2},
+		"an earlier read was answered": {func(p *Poller, n int) {
+			if n == 3 {
+				p.vitals.quorum.Answered()
+				p.vitals.quorum.Asked(time.Now())
+			}
+		}, 5},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			cfg := testConfig(t, silentEtcd{})
-			cfg.Tick = 50 * time.Millisecond
-			cfg.Election = time.Second
+			cfg.Tick = 20 * time.Millisecond // a fifth of the time that a read is given
 			p := NewPoller(cfg, &statefile.File{}, notBlank)
 			p.vitals.quorum.Asked(time.Now())
-			var ages uint32
+			var before uint32
 			var o failover.Obs
-			for range 40 {
+			for n := range 100 {
 				time.Sleep(cfg.Tick)
-				c.eachTick(p)
+				c.beforeTick(p, n)
 				o, _ = p.TakeObservation()
-				ages += o.StallAge
+				before += o.StalledBefore
 			}
-			if !o.Stalled || ages != c.want {
-				t.Errorf("%s: stalled %t, with ages of %d ticks, want %d", name, o.Stalled, ages, c.want)
+			if !o.Stalled || before != c.want {
+				t.Errorf("%s: stalled %t, and %d ticks before, want %d", name, o.Stalled, before, c.want)
 			}
 		})
 	}
-}
-
-// A link whose delay grows may hide a stall for a moment. What was shown is not counted again.
-func TestStallIsNotCountedTwice(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		cfg := testConfig(t, silentEtcd{})
-		cfg.Tick = 50 * time.Millisecond
-		p := NewPoller(cfg, &statefile.File{}, notBlank)
-		p.vitals.quorum.Asked(time.Now())
-		time.Sleep(3 * time.Second)
-		p.TakeObservation()
-		p.vitals.link.Answered(time.Now(), time.Second, cfg.stall(), false)
-		p.vitals.link.Answered(time.Now(), time.Second, cfg.stall(), false)
-		if o, _ := p.TakeObservation(); o.Stalled {
-			t.Fatal("the read has not yet had its four round trips")
-		}
-		time.Sleep(time.Second)
-		if o, _ := p.TakeObservation(); o.StallAge != 20 {
-			t.Errorf("the age is %d ticks, want the 20 since the stall was last shown", o.StallAge)
-		}
-	})
 }

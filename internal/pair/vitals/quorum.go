@@ -46,8 +46,11 @@ func (q *Quorum) Stalled(now time.Time, grace, electionTimeout time.Duration) bo
 	return !steady || last.Before(q.waitingSince.Add(grace/2))
 }
 
-// StallAge is for how long a pair that has stalled has shown no progress at all.
-func (q *Quorum) StallAge(now time.Time) time.Duration {
+// Waited is for how long a read has waited without any sign of progress.
+func (q *Quorum) Waited(now time.Time) time.Duration {
+	if q.waitingSince.IsZero() {
+		return 0
+	}
 	return min(now.Sub(q.waitingSince), now.Sub(q.workedAt))
 }
 

@@ -135,7 +135,7 @@ func TestStalled(t *testing.T) {
 }
 
 // A stall is not older than its read, the last commit, or the member's own work.
-func TestStallAge(t *testing.T) {
+func TestWaitWithoutProgress(t *testing.T) {
 	for name, c := range map[string]struct {
 		commit, applied uint64
 		want            time.Duration
@@ -149,8 +149,11 @@ func TestStallAge(t *testing.T) {
 		q.Asked(epoch.Add(100 * ms))
 		q.Polled(epoch.Add(400*ms), c.commit, c.applied)
 		q.Polled(epoch.Add(500*ms), c.commit, c.commit)
-		if got := q.StallAge(epoch.Add(time.Second)); got != c.want {
+		if got := q.Waited(epoch.Add(time.Second)); got != c.want {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+		if q.Answered(); q.Waited(epoch.Add(time.Hour)) != 0 {
+			t.Errorf("%s: the wait outlasts its answer", name)
 		}
 	}
 }

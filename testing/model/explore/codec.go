@@ -52,7 +52,7 @@ var classes = map[string]class{
 
 	"failover.Own.RecordID": text, "failover.Own.Generation": gen, "failover.Own.Nonces": nonce, "failover.Own.Mark": index, "failover.Own.Applied": index,
 	"failover.State.P": dead, "failover.Persistent.HighestGeneration": gen, "failover.StopLimits.StopStart": start, "failover.CriticalSection.NewID": id, "failover.LeaderState.DiscardedAt": dead, "failover.LeaderState.TokenAt": dead, "failover.LeaderState.ProofSegment": dead, "failover.Obs.Segment": dead, "failover.Obs.BarringCheck": dead, "failover.Obs.NextStartUntested": dead,
-	"failover.Obs.ArbiterDelay": dead, "failover.Obs.StallAge": dead, "failover.Obs.Rehearsed": dead, "failover.Data.Removed": dead, "failover.Data.Writes": dead, "failover.CriticalSection.ReplacedID": dead,
+	"failover.Obs.ArbiterDelay": dead, "failover.Obs.StalledBefore": dead, "failover.Obs.Rehearsed": dead, "failover.Data.Removed": dead, "failover.Data.Writes": dead, "failover.CriticalSection.ReplacedID": dead,
 	// Read in the tick that sets them, or not at all; TestDeadFields checks that.
 	"failover.Obs.StartID": dead, "failover.Obs.Leader": dead, "failover.Obs.PeerID": dead, "failover.Obs.Contact": dead, "failover.Obs.PeerReachable": dead,
 	"failover.Obs.Running": dead, "failover.Obs.PeerArmed": dead, "failover.Obs.PeerPreferred": dead, "failover.Obs.HandedOver": dead,
