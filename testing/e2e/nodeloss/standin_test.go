@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	admissionv1 "k8s.io/api/admission/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -44,7 +45,7 @@ webhooks: [{name: without.any.rules, failurePolicy: Ignore, sideEffects: None,
 	s.forbid("stand-in", "db|bare|hostpath|operated|once")
 	s.forbid("mark", "operated|last")
 	s.forbid("fence|taint|mark-node|out-of-service|"+deletions, ".*")
-	lift := s.forbid("remove", "web|crashing|image")
+	lift := s.forbid("remove", "web")
 	s.start()
 	s.patch(apps+"deployments/spread", "spec: {replicas: 2}")
 	s.awaitMoved("spread")
@@ -58,12 +59,20 @@ webhooks: [{name: without.any.rules, failurePolicy: Ignore, sideEffects: None,
 
 	// The node has rebooted, and its pods are not ready yet.
 	s.a.holdsReports.Store(true)
+	rebooted := time.Now()
 	s.a.boot()
 	s.await("remove", "apart", "important")
 	s.awaitRounds(2)
 	lift()
 	s.a.holdsReports.Store(false)
 	s.awaitTidy()
+	// A stand-in that does not serve goes without waiting for the old pod, but not at once. Load can
+	// only make this time longer.
+	for _, w := range s.answered(http.StatusOK, "remove", "crashing|image") {
+		if after := w.began.Sub(rebooted); after < 10*time.Second {
+			t.Errorf("%s only %v after the reboot", w, after)
+		}
+	}
 	s.checkKept("spread")
 	s.awaitAsBefore("web", "db", "bare", "hostpath", "operated", "once", "last", "crashing", "image",
 		"apart", "important", "filler")
