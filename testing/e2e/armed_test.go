@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"strings"
@@ -51,9 +52,17 @@ func TestNotArmedWithDamagedWAL(t *testing.T) {
 	site.StopAgent()
 	segments, err := filepath.Glob(filepath.Join(site.DataDir, "member", "wal", "*.wal"))
 	p.Must(err)
-	wal, err := os.OpenFile(segments[0], os.O_WRONLY, 0)
+	wal, err := os.OpenFile(segments[0], os.O_RDWR, 0)
 	p.Must(err)
-	_, err = wal.WriteAt([]byte("damaged"), 600)
+	head := make([]byte, 4096)
+	_, err = wal.ReadAt(head, 0)
+	p.Must(err)
+	// A fixed offset can hit the length of a record, which reads as the end of the log and not as a bad checksum.
+	inEntry := bytes.Index(head, []byte(`"peerURLs"`))
+	if inEntry < 0 {
+		t.Fatalf("%s does not begin with the members' entries", segments[0])
+	}
+	_, err = wal.WriteAt([]byte("damaged"), int64(inEntry))
 	p.Must(err)
 	p.Must(wal.Close())
 	p.Must(site.StartAgent())
