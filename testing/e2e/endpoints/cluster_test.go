@@ -34,6 +34,7 @@ func TestMain(m *testing.M) {
 
 const (
 	proxyPort  = 7445
+	zoneLabel  = "topology.kubernetes.io/zone"
 	slicesPath = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
 	inService  = slicesPath + "?labelSelector=kubernetes.io/service-name=kubernetes"
 )
@@ -86,11 +87,15 @@ func newTestCluster(t *testing.T, o cluster.Options, clusterIP string, flags ...
 	s.k.Start(s.zones...)
 	s.replay()
 	for _, z := range s.zones {
-		s.addNode(z, z, `"node-role.kubernetes.io/control-plane": "",`)
-		s.addNode(worker(z), z, "")
+		s.addNode(z)
+		s.shell(fmt.Sprintf("kubectl label node %s node-role.kubernetes.io/control-plane= %s=%[1]s", z, zoneLabel))
+		s.addNode(worker(z))
 		s.startProxy(z)
 		s.startProxy(worker(z))
 		s.startKubeProxy(worker(z))
+		// kube-proxy 1.34 subscribes to its node before it registers who is told the zone. On a busy machine it
+		// can therefore miss a label that is there at its start, and then ignores all hints until it restarts.
+		s.shell(fmt.Sprintf("kubectl label node %s %s=%s", worker(z), zoneLabel, z))
 		s.pods[z] = s.startPod(z)
 	}
 	s.logf("the cluster runs")
@@ -204,10 +209,9 @@ func (s *testCluster) apply(path, body string) {
 	s.Must(err)
 }
 
-func (s *testCluster) addNode(site, zone, labels string) {
+func (s *testCluster) addNode(site string) {
 	head := `{"apiVersion": "v1", "kind": "Node", "metadata": {"name": "` + site + `"`
-	s.apply("/api/v1/nodes/"+site,
-		head+`, "labels": {`+labels+` "topology.kubernetes.io/zone": "`+zone+`"}}}`)
+	s.apply("/api/v1/nodes/"+site, head+`}}`)
 	s.apply("/api/v1/nodes/"+site+"/status",
 		head+`}, "status": {"addresses": [{"type": "InternalIP", "address": "`+s.Host(site)+`"}]}}`)
 }
@@ -237,6 +241,7 @@ func (s *testCluster) useLocalAPIServer(zone string) {
 	}
 }
 
+// startKubeProxy returns once kube-proxy follows the changes of its node.
 func (s *testCluster) startKubeProxy(site string) {
 	config := s.kubeconfig("kube-proxy", s.proxies[site].Addr, s.k.Identity("system:kube-proxy", "none"))
 	// The zeros keep it from changing what is not part of its network namespace.
@@ -244,6 +249,13 @@ func (s *testCluster) startKubeProxy(site string) {
 		"--proxy-mode=nftables", "--hostname-override="+site, "--oom-score-adj=0", "--conntrack-max-per-core=0",
 		"--conntrack-tcp-timeout-established=0", "--conntrack-tcp-timeout-close-wait=0")
 	s.Must(err)
+	s.until("kube-proxy follows its node", func(context.Context) error {
+		text, err := os.ReadFile(filepath.Join(s.Options.Dir, site+"-kube-proxy.log"))
+		if err == nil && !strings.Contains(string(text), "Starting node config controller") {
+			return fmt.Errorf("its log has only: %s", text)
+		}
+		return err
+	})
 }
 
 // mountSettings does for the ConfigMap what a kubelet does. changes are pairs of key and value.
