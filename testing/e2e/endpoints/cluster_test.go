@@ -93,7 +93,7 @@ func newTestCluster(t *testing.T, o cluster.Options, clusterIP string, flags ...
 		s.startProxy(z)
 		s.startProxy(worker(z))
 		s.startKubeProxy(worker(z))
-		// kube-proxy 1.34 subscribes to its node before it registers who is told the zone. On a busy machine it
+		// kube-proxy 1.34 starts its node informer before it registers the topology handler. On a busy machine it
 		// can therefore miss a label that is there at its start, and then ignores all hints until it restarts.
 		s.shell(fmt.Sprintf("kubectl label node %s %s=%s", worker(z), zoneLabel, z))
 		s.pods[z] = s.startPod(z)
