@@ -45,8 +45,8 @@ func (f finding) text() string {
 	return ui.Printable(what) + "\n  To do: " + ui.Printable(f.Remedy) + ".\n"
 }
 
-// findings lists refusals before warnings. While a member is out, the checks that refuse only
-// repeat that, so they are left out.
+// findings lists refusals before warnings. While a member is out, the checks that refuse and the
+// ports that show no certificate only repeat that, so they are left out.
 func findings(p Pair) (all []finding) {
 	states := []check.State{check.Refused, check.Warning}
 	if p.State != Together {
@@ -56,7 +56,8 @@ func findings(p Pair) (all []finding) {
 		for _, m := range p.Members {
 			for _, c := range m.Checks {
 				isInTable := preflight.Is(c.Name, preflight.OfArming) && m.Reason != ""
-				if c.State != state.String() || isInTable {
+				isOut := p.State != Together && c.Remedy == preflight.SilentPortRemedy
+				if c.State != state.String() || isInTable || isOut {
 					continue
 				}
 				i := slices.IndexFunc(all, func(f finding) bool { return f.Check == c })
@@ -102,7 +103,11 @@ func claimsText(r *arbiter.Record, now time.Time, maxRows int) string {
 			if e.Forced {
 				kind = "forced claim"
 			}
-			text += fmt.Sprintf("Generation %d: %s to %s, %s.\n", e.Last, kind,
+			format := "Generation %d: %s to %s, %s.\n"
+			if kind == "drain" { // "drain to a" reads as if a had been drained
+				format = "Generation %d: %s that left %s alone, %s.\n"
+			}
+			text += fmt.Sprintf(format, e.Last, kind,
 				ui.Printable(Member{ID: e.Survivor, Name: e.Name}.String()),
 				recordtext.Age(e.At.UnixMilli(), now))
 		}

@@ -10,6 +10,7 @@ import (
 	"twok/arbiter"
 	"twok/internal/pair/agentreport"
 	"twok/internal/pair/failover"
+	"twok/internal/pair/preflight"
 )
 
 // A long history and any number of warnings fit one screen, and no warning goes unnamed.
@@ -47,6 +48,20 @@ func TestStatusFitsOneScreen(t *testing.T) {
 			warnings < 3 && !strings.Contains(text, "twok arbiter history shows") {
 			t.Errorf("%d warnings, %d rows:\n%s", warnings, rows(text), text)
 		}
+	}
+}
+
+// The agent stops etcd at the losing site, which says nothing about its certificates.
+func TestSilentPortWarnsOnlyWhileBothAreIn(t *testing.T) {
+	silent := agentreport.Check{Name: "client-certificate", State: "warning", Remedy: preflight.SilentPortRemedy}
+	ending := agentreport.Check{Name: "peer-certificate", State: "warning", Remedy: "renew the certificate"}
+	p := Pair{State: Together, Members: []Member{{Name: "a", Checks: []agentreport.Check{silent, ending}}}}
+	if got := findings(p); len(got) != 2 {
+		t.Errorf("with both members: %+v", got)
+	}
+	p.State = Alone
+	if got := findings(p); len(got) != 1 || got[0].Check != ending {
+		t.Errorf("with one member out: %+v", got)
 	}
 }
 

@@ -13,6 +13,9 @@ import (
 // expiryWarning is how long before its expiry a certificate causes a warning.
 const expiryWarning = 30 * 24 * time.Hour
 
+// SilentPortRemedy is the remedy of a warning that says no more than that a port showed no certificate.
+const SilentPortRemedy = "make sure that the port responds"
+
 // checkCertificates evaluates the certificates of one kind of port. The worst finding decides.
 func checkCertificates(f *Facts, c Certificates, kind string) check.Result {
 	if !c.TLS {
@@ -24,7 +27,7 @@ func checkCertificates(f *Facts, c Certificates, kind string) check.Result {
 			"etcd generates its own certificates for the %s port (auto-tls): the traffic is encrypted, "+
 				"but the server's identity cannot be verified", kind)
 	}
-	var refused, warned []string
+	var refused, warned, unseen []string
 	remedy := ""
 	add := func(list *[]string, fix, format string, args ...any) {
 		*list = append(*list, fmt.Sprintf(format, args...))
@@ -42,7 +45,7 @@ func checkCertificates(f *Facts, c Certificates, kind string) check.Result {
 		case x.Err != nil && own:
 			add(&refused, "provide a PEM certificate and its key", "%s: %v", x.What, x.Err)
 		case x.Err != nil:
-			add(&warned, "make sure that the port responds", "%s: not checked: %v", x.What, x.Err)
+			unseen = append(unseen, fmt.Sprintf("%s: not checked: %v", x.What, x.Err))
 		case f.Now.Before(x.NotBefore):
 			add(&refused, "check this machine's clock, then the certificate",
 				"%s: not valid before %s, but the local time is %s", x.What,
@@ -67,6 +70,10 @@ func checkCertificates(f *Facts, c Certificates, kind string) check.Result {
 	for _, s := range c.Served {
 		evaluate(s, false)
 	}
+	if len(refused)+len(warned) == 0 {
+		remedy = SilentPortRemedy
+	}
+	warned = append(warned, unseen...)
 	switch {
 	case bars:
 		return refuse(remedy, "%s", strings.Join(append(refused, warned...), "; "))

@@ -268,7 +268,11 @@ var wrong = []struct {
 	{"client certificate unreadable", func(f *Facts) { f.Client.Own = &Certificate{What: "--client-cert", Err: errBoom} }, "client-certificate", check.Refused, "boom", "PEM", ""},
 	{"served certificate expired", func(f *Facts) { f.Client.Served[1].NotAfter = now.Add(-time.Hour) }, "client-certificate", check.Refused, "https://10.0.0.2:2379: expired", "renew", ""},
 	{"served by a stranger", func(f *Facts) { f.Client.Served[0].Invalid = errBoom }, "client-certificate", check.Refused, "https://10.0.0.1:2379: boom", "--client-ca", ""},
-	{"served, not seen", func(f *Facts) { f.Client.Served[1] = Certificate{What: "https://10.0.0.2:2379", Err: errBoom} }, "client-certificate", check.Warning, "not checked", "", ""},
+	{"served, not seen", func(f *Facts) { f.Client.Served[1] = Certificate{What: "https://10.0.0.2:2379", Err: errBoom} }, "client-certificate", check.Warning, "not checked", SilentPortRemedy, ""},
+	{"one not seen, one short", func(f *Facts) {
+		f.Client.Served[0].Err = errBoom
+		f.Client.Served[1].NotAfter = now.Add(240 * time.Hour)
+	}, "client-certificate", check.Warning, "10 days left", "renew", ""},
 	{"no certificate at all", func(f *Facts) { f.Client = Certificates{TLS: true} }, "client-certificate", check.NotChecked, "no certificate was seen", "", ""},
 	{"peer certificate expired", func(f *Facts) { f.Peer.Own.NotAfter = now }, "peer-certificate", check.Refused, "--peer-cert: expired", "renew", ""},
 	{"peer served by a stranger", func(f *Facts) { f.Peer.Served[0].Invalid = errBoom }, "peer-certificate", check.Refused, "boom", "--peer-ca", ""},
