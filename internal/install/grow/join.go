@@ -72,7 +72,7 @@ func Join(ctx context.Context, o Options, url string) (Result, error) {
 		return Result{}, ui.Hint(err, "see `twok status`")
 	}
 	return Result{State: "The pair is protected: either member can take over.", Changes: s.changes,
-		Next: []string{"Give your clients both members' addresses: docs/clients.md."}}, nil
+		Next: []string{"Give your clients the proxy, or both members' addresses: docs/clients.md."}}, nil
 }
 
 func (s *second) findEtcd(ctx context.Context) (err error) {
