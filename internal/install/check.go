@@ -62,8 +62,11 @@ func (in *installation) checkError(ctx context.Context, trial *systemd.Trial,
 	failure.Message = "nothing was installed: " + trial.OriginalPaths(failure.Message)
 	failure.Hint = trial.OriginalPaths(failure.Hint)
 	if failure.Permission {
-		failure.Hint = "set --run-as to the file's owner, or allow the user " + in.User.Name +
-			" to read it: the service cannot override file permissions, even as root"
+		failure.Hint = "allow the user " + in.User.Name + " to read it, or set --run-as"
+		if trial.IsRootWithoutCapabilities() {
+			failure.Hint = "set --run-as to the file's owner: this service cannot override file " +
+				"permissions, even as root"
+		}
 	}
 	if failure.Code != ui.ExitUsage { // the installer has no other exit codes
 		failure.Code = ui.ExitError

@@ -46,8 +46,9 @@ func (f finding) text() string {
 }
 
 // findings lists refusals before warnings. While a member is out, the checks that refuse and the
-// ports that show no certificate only repeat that, so they are left out.
+// ports that do not respond only repeat that, so they are left out.
 func findings(p Pair) (all []finding) {
+	isOneOut := slices.Contains([]State{Alone, Drained, HandedOver, TakingOver, SurvivorUnseen}, p.State)
 	states := []check.State{check.Refused, check.Warning}
 	if p.State != Together {
 		states = states[1:]
@@ -56,8 +57,8 @@ func findings(p Pair) (all []finding) {
 		for _, m := range p.Members {
 			for _, c := range m.Checks {
 				isInTable := preflight.Is(c.Name, preflight.OfArming) && m.Reason != ""
-				isOut := p.State != Together && c.Remedy == preflight.SilentPortRemedy
-				if c.State != state.String() || isInTable || isOut {
+				isExpected := isOneOut && c.Remedy == preflight.SilentPortRemedy
+				if c.State != state.String() || isInTable || isExpected {
 					continue
 				}
 				i := slices.IndexFunc(all, func(f finding) bool { return f.Check == c })

@@ -52,12 +52,15 @@ func TestStatusFitsOneScreen(t *testing.T) {
 }
 
 // The agent stops etcd at the losing site, which says nothing about its certificates.
-func TestSilentPortWarnsOnlyWhileBothAreIn(t *testing.T) {
+func TestSilentPortWarnsUnlessAMemberIsOut(t *testing.T) {
 	silent := agentreport.Check{Name: "client-certificate", State: "warning", Remedy: preflight.SilentPortRemedy}
 	ending := agentreport.Check{Name: "peer-certificate", State: "warning", Remedy: "renew the certificate"}
-	p := Pair{State: Together, Members: []Member{{Name: "a", Checks: []agentreport.Check{silent, ending}}}}
-	if got := findings(p); len(got) != 2 {
-		t.Errorf("with both members: %+v", got)
+	p := Pair{Members: []Member{{Name: "a", Checks: []agentreport.Check{silent, ending}}}}
+	for _, state := range []State{Together, Alarm, NoLeader, SurvivorDown, Unclear} {
+		p.State = state
+		if got := findings(p); len(got) != 2 {
+			t.Errorf("%s: %+v", state, got)
+		}
 	}
 	p.State = Alone
 	if got := findings(p); len(got) != 1 || got[0].Check != ending {
@@ -73,5 +76,13 @@ func TestStaleSnapshotIsNeverCut(t *testing.T) {
 	got := fillScreen("", p, time.Now(), 0)
 	if !strings.Contains(got, "outdated voters") || strings.Contains(got, "too short") {
 		t.Errorf("on a full screen:\n%s", got)
+	}
+}
+
+func TestDrainNamesTheMemberThatStayed(t *testing.T) {
+	var rec arbiter.Record
+	rec.History[0] = arbiter.HistoryEntry{First: 2, Last: 2, Survivor: 0xa, Name: "a", By: "twok drain"}
+	if text := claimsText(&rec, time.Now(), screenRows); !strings.Contains(text, "drain that left a alone") {
+		t.Error(text)
 	}
 }

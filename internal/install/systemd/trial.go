@@ -90,11 +90,15 @@ func (a Account) Command(ctx context.Context, program string, args ...string) *e
 	return cmd
 }
 
+// IsRootWithoutCapabilities says whether the unit runs as root, but is bound by file permissions.
+func (t *Trial) IsRootWithoutCapabilities() bool {
+	return t.plan.User.UID == 0 && slices.Contains(t.plan.Unit.lines, "CapabilityBoundingSet=")
+}
+
 // Output runs a Command. If the unit has no capabilities, neither has the command: root without
 // them cannot read the private files of other users.
 func (t *Trial) Output(cmd *exec.Cmd) (out []byte, err error) {
-	keepsCapabilities := !slices.Contains(t.plan.Unit.lines, "CapabilityBoundingSet=")
-	if t.sandbox != nil || t.plan.User.UID != 0 || keepsCapabilities {
+	if t.sandbox != nil || !t.IsRootWithoutCapabilities() {
 		return cmd.Output()
 	}
 	done := make(chan struct{})

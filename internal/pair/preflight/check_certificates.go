@@ -2,7 +2,9 @@ package preflight
 
 import (
 	"crypto/x509"
+	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -13,8 +15,18 @@ import (
 // expiryWarning is how long before its expiry a certificate causes a warning.
 const expiryWarning = 30 * 24 * time.Hour
 
-// SilentPortRemedy is the remedy of a warning that says no more than that a port showed no certificate.
-const SilentPortRemedy = "make sure that the port responds"
+// SilentPortRemedy is the remedy of a warning that says only that a port does not respond. It differs
+// from the text of version 0.4.0, whose agents also send theirs with a warning about an expiry.
+const SilentPortRemedy = "make sure that etcd runs, and that its port can be reached"
+
+// isSilent distinguishes a port that does not respond from one that fails the TLS handshake.
+func isSilent(err error) bool {
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
+		return true
+	}
+	failure, ok := errors.AsType[net.Error](err)
+	return ok && failure.Timeout()
+}
 
 // checkCertificates evaluates the certificates of one kind of port. The worst finding decides.
 func checkCertificates(f *Facts, c Certificates, kind string) check.Result {
@@ -29,6 +41,7 @@ func checkCertificates(f *Facts, c Certificates, kind string) check.Result {
 	}
 	var refused, warned, unseen []string
 	remedy := ""
+	unseenRemedy := SilentPortRemedy
 	add := func(list *[]string, fix, format string, args ...any) {
 		*list = append(*list, fmt.Sprintf(format, args...))
 		if remedy == "" {
@@ -46,6 +59,9 @@ func checkCertificates(f *Facts, c Certificates, kind string) check.Result {
 			add(&refused, "provide a PEM certificate and its key", "%s: %v", x.What, x.Err)
 		case x.Err != nil:
 			unseen = append(unseen, fmt.Sprintf("%s: not checked: %v", x.What, x.Err))
+			if !isSilent(x.Err) {
+				unseenRemedy = "make sure that the port responds with TLS, and read etcd's log"
+			}
 		case f.Now.Before(x.NotBefore):
 			add(&refused, "check this machine's clock, then the certificate",
 				"%s: not valid before %s, but the local time is %s", x.What,
@@ -71,7 +87,7 @@ func checkCertificates(f *Facts, c Certificates, kind string) check.Result {
 		evaluate(s, false)
 	}
 	if len(refused)+len(warned) == 0 {
-		remedy = SilentPortRemedy
+		remedy = unseenRemedy
 	}
 	warned = append(warned, unseen...)
 	switch {

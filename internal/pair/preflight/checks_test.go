@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"net"
 	"os"
 	"slices"
 	"strings"
@@ -268,7 +269,13 @@ var wrong = []struct {
 	{"client certificate unreadable", func(f *Facts) { f.Client.Own = &Certificate{What: "--client-cert", Err: errBoom} }, "client-certificate", check.Refused, "boom", "PEM", ""},
 	{"served certificate expired", func(f *Facts) { f.Client.Served[1].NotAfter = now.Add(-time.Hour) }, "client-certificate", check.Refused, "https://10.0.0.2:2379: expired", "renew", ""},
 	{"served by a stranger", func(f *Facts) { f.Client.Served[0].Invalid = errBoom }, "client-certificate", check.Refused, "https://10.0.0.1:2379: boom", "--client-ca", ""},
-	{"served, not seen", func(f *Facts) { f.Client.Served[1] = Certificate{What: "https://10.0.0.2:2379", Err: errBoom} }, "client-certificate", check.Warning, "not checked", SilentPortRemedy, ""},
+	{"served, not seen", func(f *Facts) { f.Client.Served[1] = Certificate{What: "https://10.0.0.2:2379", Err: errBoom} }, "client-certificate", check.Warning, "not checked", "responds with TLS", ""},
+	{"served, port closed", func(f *Facts) { f.Client.Served[1].Err = &net.OpError{Op: "dial", Err: errBoom} }, "client-certificate", check.Warning, "not checked", SilentPortRemedy, ""},
+	{"served, no response in time", func(f *Facts) { f.Client.Served[1].Err = context.DeadlineExceeded }, "client-certificate", check.Warning, "not checked", SilentPortRemedy, ""},
+	{"one port closed, one fails the handshake", func(f *Facts) {
+		f.Client.Served[0].Err = &net.OpError{Op: "remote error", Err: errBoom}
+		f.Client.Served[1].Err = &net.OpError{Op: "dial", Err: errBoom}
+	}, "client-certificate", check.Warning, "remote error", "responds with TLS", ""},
 	{"one not seen, one short", func(f *Facts) {
 		f.Client.Served[0].Err = errBoom
 		f.Client.Served[1].NotAfter = now.Add(240 * time.Hour)

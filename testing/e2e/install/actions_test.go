@@ -51,7 +51,7 @@ func (p *pair) reboot() {
 	m := p.a
 	install := "cd /etc/pki/etcd; twok service install proxy --cert etcd.crt --key etcd.key " +
 		"--ca ca.crt --servers " + p.url(p.a, "2379") + "," + p.url(p.b, "2379")
-	m.Says(install, 1, "permission denied", "--run-as") // root has no capabilities there
+	m.Says(install, 1, "permission denied", "--run-as", "even as root") // root has no capabilities there
 	m.Run(install + " --run-as etcd")
 	m.Put("/etc/systemd/system/client.service", fmt.Appendf(nil, client, "Wants", 7445), 0o644)
 	m.Run("ctl del released; systemctl enable --now client")
