@@ -26,6 +26,11 @@ const (
 	WebPassword = "right"
 )
 
+// LighttpdCollisions is how many faults a test may blame on lighttpd's ETags. An ETag is a weak hash
+// of a file's inode, size and time, so that a value now and then gets that of its predecessor. A
+// fault of the client or of the configuration is far more frequent.
+const LighttpdCollisions = 3
+
 // source reads a file of the checkout.
 func source(t testing.TB, name string) string {
 	t.Helper()

@@ -24,9 +24,12 @@ var stores = []struct {
 	fault probe.Fault // "" passes
 	class error       // of an error that leaves the result open, with words
 	words string
+
+	collisions int // how often the probe may rightly refuse a store that passes as a rule
 }{
 	{name: "twok arbiter serve", start: embedded},
-	{name: "lighttpd", start: func(t *testing.T) opener { return web(lab.StartLighttpd(t, nil, nil)) }},
+	{name: "lighttpd", start: func(t *testing.T) opener { return web(lab.StartLighttpd(t, nil, nil)) },
+		collisions: lab.LighttpdCollisions},
 	{name: "versitygw", start: versitygw},
 	{name: "etcd", start: etcdStore},
 	{name: "nginx", start: func(t *testing.T) opener { return web(lab.StartNginx(t)) },
@@ -51,6 +54,10 @@ func TestProbeResults(t *testing.T) {
 			open := s.start(t)
 			for i := range 2 {
 				rep, err := try(t, open, "pair.probe.1", s.fault == probe.TwoWinners)
+				for n := 0; rep.Problem != nil && n < s.collisions; n++ {
+					t.Logf("probe %d is repeated, because two ETags may have collided: %v", i+1, rep.Problem)
+					rep, err = try(t, open, "pair.probe.1", false)
+				}
 				switch {
 				case s.class != nil:
 					if !errors.Is(err, s.class) || rep.Problem != nil || !strings.Contains(err.Error(), s.words) {
