@@ -48,7 +48,8 @@ func (f finding) text() string {
 // findings lists refusals before warnings. While a member is out, the checks that refuse and the
 // ports that do not respond only repeat that, so they are left out.
 func findings(p Pair) (all []finding) {
-	isOneOut := slices.Contains([]State{Alone, Drained, HandedOver, TakingOver, SurvivorUnseen}, p.State)
+	isOneOut := slices.Contains([]State{Alone, Drained, HandedOver, TakingOver, SurvivorUnseen},
+		p.State)
 	states := []check.State{check.Refused, check.Warning}
 	if p.State != Together {
 		states = states[1:]
