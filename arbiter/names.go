@@ -70,10 +70,37 @@ func LookAhead(host string) {
 		return
 	}
 	n.mu.Lock()
-	fresh := len(n.addrs) > 0 && time.Since(n.latest.began) < lookAheadInterval
+	fresh := len(n.addrs) > 0 && n.latest != nil && time.Since(n.latest.began) < lookAheadInterval
 	n.mu.Unlock()
 	if !fresh {
 		n.lookUp()
+	}
+}
+
+// Addresses returns the last good addresses of each host that this process has looked up, sorted.
+func Addresses() map[string][]string {
+	hosts := map[string][]string{}
+	for _, entry := range names.Range {
+		n := entry.(*name)
+		n.mu.Lock()
+		if n.latest != nil && len(n.addrs) > 0 {
+			hosts[n.host] = slices.Sorted(slices.Values(n.addrs))
+		}
+		n.mu.Unlock()
+	}
+	return hosts
+}
+
+// Remember gives Dial the Addresses of an earlier process, until a lookup replaces them.
+func Remember(hosts map[string][]string) {
+	for host, addrs := range hosts {
+		if n := named(host); n != nil {
+			n.mu.Lock()
+			if len(n.addrs) == 0 {
+				n.addrs = addrs
+			}
+			n.mu.Unlock()
+		}
 	}
 }
 

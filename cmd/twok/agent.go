@@ -60,6 +60,9 @@ the member is armed or is the survivor, and reports no lost writes; otherwise it
 /readyz returns 200 while the member serves linearizable requests, and /livez while the agent is
 working. /metrics serves Prometheus metrics.
 
+An etcd that would be the only member starts only when the agent has read the record, because the
+other member may have taken over. "twok allow-start" lets it start without the record.
+
 A takeover restarts etcd, which takes seconds with a large database or under a kubelet. With
 --takeover live, the running etcd process takes over, and is restarted only if that fails.
 
@@ -125,6 +128,9 @@ func agentSettings(c *agent.Config) setting.Set {
 		setting.Switch(&c.StopOnLoss, "on-loss",
 			"after the other member takes over: serve, or stop (keep etcd stopped until it rejoins)",
 			"serve", "stop"),
+		setting.Duration(&c.AllowStartAfter, "allow-start-after", "`TIME` after which a lone member's "+
+			"etcd starts although the arbiter does not respond; after a forced claim, that can lose writes").
+			Default("never").Positive(),
 		setting.Bool(&c.AnnouncedStarts, "announced-starts", "set if etcd's unit runs twok "+
 			"announce-start; the agent then waits for it before touching a stopped etcd's files"),
 		setting.Text(&c.ContainerRuntime, "container-runtime-endpoint",

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -12,13 +11,16 @@ import (
 	"twok/internal/install"
 	"twok/internal/pair/agent"
 	"twok/internal/pair/control"
+	"twok/internal/pair/failover"
+	"twok/internal/pair/member"
 )
 
 func announceStartCommand() *cli.Command {
-	return hookCommand("announce-start", control.AnnounceStart, agent.HookTimeout,
+	return hookCommand("announce-start", install.AnnounceStart, agent.HookTimeout,
 		"let the agent prepare a rejoin before etcd starts, so that the start does not fail",
 		`Use this command as the ExecStartPre of etcd's unit when the agent runs with --announced-starts.
 If this member was removed, etcd then waits for the agent, and starts with its new member ID.
+If etcd would be the only member, it waits until the agent has read the record.
 
 Example, in a drop-in for etcd.service:
 ExecStartPre=-/usr/bin/twok announce-start --data-dir /var/lib/etcd`)
@@ -36,8 +38,8 @@ ExecStartPost=-/usr/bin/twok await-rejoin --data-dir /var/lib/etcd`)
 }
 
 // hookCommand is a command that etcd's unit runs, and that waits for the agent's answer.
-func hookCommand(name string, call func(ctx context.Context, dataDir string) error,
-	timeout time.Duration, usage, description string) *cli.Command {
+func hookCommand(name string, call install.Hook, timeout time.Duration,
+	usage, description string) *cli.Command {
 	return newCommand(&hookOptions{call: call, timeout: timeout}, &cli.Command{
 		Name: name, Usage: usage,
 		Description: description + fmt.Sprintf(`
@@ -52,7 +54,7 @@ Exit codes:
 }
 
 type hookOptions struct {
-	call    func(ctx context.Context, dataDir string) error
+	call    install.Hook
 	timeout time.Duration
 	dataDir string
 }
@@ -62,9 +64,16 @@ func (o *hookOptions) settings() setting.Set {
 }
 
 func (o *hookOptions) run(c *cli.Context) error {
-	err := install.CallAgent(c.Context, o.dataDir, o.timeout, o.call)
-	if errors.Is(err, control.ErrNoAgent) {
+	text, err := install.CallAgent(c.Context, o.dataDir, o.timeout, o.call)
+	switch {
+	case errors.Is(err, control.ErrNoAgent):
 		_, err = fmt.Fprintln(c.App.Writer, err)
+		if why := member.Fenced(o.dataDir); err == nil && why != failover.None {
+			_, err = fmt.Fprintf(c.App.Writer, "twok has fenced this etcd (%s), and its data is not "+
+				"damaged: start the agent, or see %s/README\n", why, member.FencePath(o.dataDir))
+		}
+	case err == nil:
+		_, err = c.App.Writer.Write(text)
 	}
 	return err
 }

@@ -15,6 +15,7 @@ import (
 	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/install/systemd"
 	"twok/internal/pair/failover"
+	"twok/internal/pair/member"
 	"twok/internal/ui"
 )
 
@@ -160,8 +161,15 @@ func planAgentRemoval(ctx context.Context, o RemoveOptions,
 	idle := st.Phase().InPair() || st.Phase() == failover.Starting || st.Why() == failover.OneMember
 	if err == nil && !idle && !o.Force {
 		return ui.Hint(fmt.Errorf("the pair needs this agent now: its role is %s", st.Role),
-			"wait until `twok status` shows both members; or pass --yes, and if this member is fenced, "+
-				"stop etcd's unit first")
+			"wait until `twok status` shows both members; or pass --yes: a member that leads alone goes "+
+				"on, and a fenced one stays stopped")
+	}
+	// No agent will be there to allow the next start of a member that serves alone (P38).
+	if err == nil && st.Phase() == failover.Alone || err != nil && !agentIsWanted(ctx) {
+		// Without a running etcd the fence stays, and explains itself.
+		if etcd, err := FindEtcd(ctx, Agent().value(settings, "data-dir")); err == nil {
+			r.Stopped = func() error { return member.Unfence(etcd.DataDir) }
+		}
 	}
 	supervising, err := installedUnit(superviseUnit)
 	if err != nil || supervising == nil {

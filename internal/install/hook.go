@@ -8,35 +8,56 @@ import (
 
 	"twok/internal/install/systemd"
 	"twok/internal/pair/control"
+	"twok/internal/pair/member"
 )
 
-// CallAgent sends the request of a hook in etcd's unit to the agent of a data directory. At boot
-// both units start together, so it tries again while systemd has only just started that agent.
+// A Hook is a request that etcd's unit sends to the agent of a data directory. It returns a text for
+// the journal.
+type Hook func(ctx context.Context, dataDir string) ([]byte, error)
+
+// CallAgent sends a hook's request. It tries again while systemd is starting that agent, as at boot.
 //
 // Errors: call's, such as control.ErrNoAgent.
-func CallAgent(ctx context.Context, dataDir string, timeout time.Duration,
-	call func(ctx context.Context, dataDir string) error) error {
+func CallAgent(ctx context.Context, dataDir string, timeout time.Duration, call Hook,
+) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout+time.Second) // the agent answers at timeout
 	defer cancel()
-	err := call(ctx, dataDir)
-	for errors.Is(err, control.ErrNoAgent) && agentIsStarting(ctx, dataDir) {
+	text, err := call(ctx, dataDir)
+	giveUp := time.Now().Add(agentStartTime)
+	for errors.Is(err, control.ErrNoAgent) && time.Now().Before(giveUp) && agentIsWanted(ctx) {
 		time.Sleep(50 * time.Millisecond)
-		err = call(ctx, dataDir)
+		text, err = call(ctx, dataDir)
 	}
-	return err
+	return text, err
 }
 
-// agentStartTime is more than an agent needs to open its socket.
+// AnnounceStart is the Hook before etcd's start. If the data directory is gone, it makes a new one,
+// as etcd is about to, because the agent needs one to answer.
+func AnnounceStart(ctx context.Context, dataDir string) ([]byte, error) {
+	if os.Mkdir(dataDir, 0o700) == nil { // otherwise it exists, or etcd reports why it cannot
+		dir, err := os.Open(dataDir)
+		if err != nil {
+			return nil, err
+		}
+		if err := errors.Join(member.GiveToOwner(dir), dir.Close()); err != nil {
+			return nil, err
+		}
+	}
+	return control.AnnounceStart(ctx, dataDir)
+}
+
+// agentStartTime is more than an agent needs to notice a new data directory, to be restarted, and to
+// open its socket.
 const agentStartTime = 5 * time.Second
 
-// agentIsStarting says whether systemd has just started an agent, as at boot.
-func agentIsStarting(ctx context.Context, dataDir string) bool {
-	if _, err := os.Stat(dataDir); err != nil || !systemd.Booted() {
+// agentIsWanted says whether systemd runs an agent, or is about to.
+func agentIsWanted(ctx context.Context) bool {
+	if !systemd.Booted() {
 		return false
 	}
 	for _, unit := range []string{agentUnit, superviseUnit} {
 		s, err := systemd.Show(ctx, unit)
-		if err == nil && s.PID != 0 && time.Since(s.Started) < agentStartTime {
+		if err == nil && (s.PID != 0 || s.Active == "activating") {
 			return true
 		}
 	}

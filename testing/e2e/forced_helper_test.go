@@ -72,7 +72,7 @@ func (p *pair) aloneByCut() (survivor, loser string) {
 	p.confirmed()
 	survivor = p.record().Survivor.Name
 	p.role(survivor, "alone")
-	p.role(lab.Other(survivor), "lost")
+	p.reason(lab.Other(survivor), "stopped-on-loss")
 	return survivor, lab.Other(survivor)
 }
 

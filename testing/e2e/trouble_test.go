@@ -244,8 +244,9 @@ func TestSurvivorWithoutArbiter(t *testing.T) {
 	}
 	p.WaitForWrite("a write by the survivor, without the arbiter")
 	p.Site(survivor).KillAgent()
-	p.Must(p.Site(survivor).KillEtcd()) // and started again it leads again, without anybody's leave
+	p.Must(p.Site(survivor).KillEtcd()) // its next start needs the record, or an administrator
 	p.Must(p.Site(survivor).StartAgent())
+	p.allowStart(survivor)
 	p.WaitForWrite("a write by the survivor that was restarted")
 	p.Must(p.StartArbiter(p.WaitContext()))
 	if rec := p.wholeAndAudited(); rec.Survivor.Name != survivor || rec.Generation < 2 {

@@ -185,8 +185,8 @@ func TestForceNewClusterIsLeftInTheCommand(t *testing.T) {
 	p.Log(p.Audit())
 }
 
-// TestForceNewCluster: an etcd that was started with --force-new-cluster leads alone, by no
-// claim. Its agent names that, and confirms nothing.
+// TestForceNewCluster: an etcd that an administrator starts with --force-new-cluster leads alone, by
+// no claim. Its agent names that, and confirms nothing.
 func TestForceNewCluster(t *testing.T) {
 	long(t)
 	p := start(t, "3.5")
@@ -197,6 +197,7 @@ func TestForceNewCluster(t *testing.T) {
 	before := p.record()
 	p.Site("b").EtcdFlags("--force-new-cluster")
 	p.Must(p.Site("b").Start())
+	p.allowStart("b")
 	p.role("b", "alone")
 	p.reason("b", "etcd-unsafe")
 	after := p.record()

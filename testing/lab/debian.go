@@ -26,6 +26,13 @@ func Lighttpd(ctx context.Context, log io.Writer) (string, error) {
 	}.get(ctx, log)
 }
 
+// DebianEtcdctl returns the path of a script that execs Debian's etcdctl, as Nginx does. It is older
+// than any etcd that twok supports, and is what `apt install etcd-client` gives an administrator.
+func DebianEtcdctl(ctx context.Context, log io.Writer) (string, error) {
+	return debian{name: "etcdctl", packages: []string{"etcd-client"}, path: "usr/bin/etcdctl",
+		versionFlag: "version"}.get(ctx, log)
+}
+
 // Nginx returns the path of a script that execs nginx, as Lighttpd does.
 func Nginx(ctx context.Context, log io.Writer) (string, error) {
 	return debian{name: "nginx", packages: []string{"nginx"}}.get(ctx, log)

@@ -19,6 +19,8 @@ type Removal struct {
 	DropIns []string // that were given to other units
 	Files   []string // further files to delete
 	Restore string   // a unit that takes over from them, or empty
+	// Stopped is called between the stop of the units and the start of Restore. It may be nil.
+	Stopped func() error
 }
 
 // killAll ends a supervising agent together with its etcd. An orderly stop may hand over to the
@@ -75,6 +77,9 @@ func (r Removal) Apply(ctx context.Context, log io.Writer) error {
 	var err error
 	for _, unit := range r.Units {
 		err = errors.Join(err, disable(ctx, log, unit))
+	}
+	if err == nil && r.Stopped != nil {
+		err = r.Stopped()
 	}
 	if err == nil && r.Restore != "" {
 		err = r.restore(ctx, log)

@@ -13,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"twok/arbiter"
 	"twok/internal/daemon"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/agentreport"
@@ -31,7 +32,9 @@ type Agent struct {
 	// local is the client of the local etcd that the actions share with the observers. A reload
 	// replaces it while neither runs.
 	local *clientv3.Client
-	holds startHolds
+
+	starting startState
+	fence    diskFence
 	// dir is the data directory that Run has locked, so that another one at its path is noticed.
 	dir fs.FileInfo
 
@@ -94,6 +97,7 @@ func New(cfg Config) (*Agent, error) {
 		search:        survivorSearch{requests: make(chan error, 1)},
 		reloads:       make(chan *reloadRequest),
 		statusChanged: make(chan struct{}, 1),
+		fence:         diskFence{due: make(chan struct{}, 1)},
 	}
 	a.executor = newExecutor(*connected, a)
 	first := startingStatus(connected.Mode)
@@ -130,7 +134,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	if err := a.newObservers(); err != nil {
 		return err
 	}
-	a.poller.ReadDataDir()
+	arbiter.Remember(state.ArbiterAddresses())
 	a.gateStart()
 
 	// etcd and the poller outlive ctx until the loop has ended.
@@ -151,6 +155,8 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	})
 	a.syncLostWrites()
 	g.Go(func() { a.followLostWrites(lifetime) })
+	g.Go(func() { a.keepFence(lifetime) })
+	g.Go(func() { a.keepArbiterAddresses(lifetime) })
 	g.Go(func() { a.watchBinary(lifetime) })
 	g.Go(func() { a.runNotifier(running) })
 	a.startWorkers(running, lifetime)
@@ -160,6 +166,9 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	endLifetime()
 	a.stopWorkers()
 	g.Wait()
+	if dirErr == nil { // otherwise the core knows nothing of the data that are there now
+		a.leaveFence()
+	}
 	return errors.Join(dirErr, <-etcdDone, a.trace.err())
 }
 

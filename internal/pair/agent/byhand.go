@@ -138,7 +138,7 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 		case s.Phase == failover.Fenced && s.ReplacedID != 0 && !res.Applied:
 			return res, &RefusedError{s.Why, cause}
 		case s.Phase == failover.Fenced:
-			return res, ErrAnotherSurvivor
+			return res, errors.Join(ErrAnotherSurvivor, member.Fence(cfg.DataDir, s.Why))
 		case act.Kind == failover.Append && e.Outcome == failover.Done:
 			res.Applied = true
 		case s.Phase == failover.Leaderless && act.Kind == failover.Release:
@@ -148,7 +148,7 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 	if !res.Applied {
 		return res, &RefusedError{s.Why, cause}
 	}
-	return res, nil
+	return res, member.Unfence(cfg.DataDir)
 }
 
 // stateByHand loads the state file. A dry run gets a copy that is never written.

@@ -77,9 +77,11 @@ type Config struct {
 	RecordAlone   time.Duration
 	RecordBusy    time.Duration // the same otherwise; 1 s, less with a short ClaimAfter
 	TokenInterval time.Duration // between the leader's token renewals, if etcd was written (P5); 1 min
-	MinRun        time.Duration // etcd runs at least this long between two stops; 30 s
-	ReturnAfter   time.Duration // that the pair is whole before a transfer by weight; 5 min
-	HoldDown      time.Duration // before promotion, at the 4th loss in 10 min; 5 s, negative: none
+	// AllowStartAfter is how long a survivor's etcd waits for a silent arbiter (P38); zero: for ever.
+	AllowStartAfter time.Duration
+	MinRun          time.Duration // etcd runs at least this long between two stops; 30 s
+	ReturnAfter     time.Duration // that the pair is whole before a transfer by weight; 5 min
+	HoldDown        time.Duration // before promotion, at the 4th loss in 10 min; 5 s, negative: none
 
 	// SharedVariables are those of the agent's environment that a supervised etcd gets too, although
 	// they may be meant for the arbiter. It is for the checks.
@@ -106,7 +108,7 @@ type Config struct {
 // Defaults has the default of each setting that does not depend on another one.
 func Defaults() Config {
 	return Config{
-		Mode: daemon.Enforce, ClaimAfter: 20 * time.Second, RecordIdle: time.Minute,
+		Mode: daemon.Enforce, StopOnLoss: true, ClaimAfter: 20 * time.Second, RecordIdle: time.Minute,
 		TokenInterval: time.Minute, MinRun: 30 * time.Second, HoldDown: 5 * time.Second,
 		ReturnAfter: 5 * time.Minute, NotifyAfter: time.Minute, HeartbeatURLInterval: time.Minute,
 	}

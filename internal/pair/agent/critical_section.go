@@ -47,12 +47,13 @@ func (x *executor) stop(ctx context.Context) error {
 		}
 	}
 	for {
-		lock, err := member.Acquire(ctx, x.cfg().DataDir, x.cfg().Etcd.Stop)
+		lock, err := x.acquire(ctx)
 		if err != nil {
 			return err
 		}
 		x.section = criticalSection{lock: lock}
 		x.locked.Store(true)
+		x.lockedDB.Store(lock)
 		locked, err := x.openLog()
 		if err != nil {
 			return errors.Join(err, x.unlock())
@@ -81,8 +82,27 @@ func (x *executor) unlock() error {
 	}
 	x.section = criticalSection{}
 	x.locked.Store(false)
+	x.lockedDB.Store(nil)
 	return errors.Join(errs...)
 }
+
+// acquire takes the database's lock. An etcd that already waits for it is left to wait, so that its
+// unit's start does not fail.
+func (x *executor) acquire(ctx context.Context) (*member.Lock, error) {
+	if early := x.earlyLock.Swap(nil); early != nil {
+		return early, nil
+	}
+	return member.Acquire(ctx, x.cfg().DataDir, x.cfg().Etcd.Stop)
+}
+
+// lockIsLost says whether the locks are held on data that are not in the data directory any more.
+func (x *executor) lockIsLost() bool {
+	lock := x.lockedDB.Load()
+	return lock != nil && lock.IsReplaced()
+}
+
+// releaseRetry limits the rate of releases that fail, because the core asks again at once.
+const releaseRetry = 200 * time.Millisecond
 
 // release gives the locks back and lets etcd run. The locks are gone in any case.
 func (x *executor) release(ctx context.Context, act failover.Action) error {
@@ -101,8 +121,7 @@ func (x *executor) release(ctx context.Context, act failover.Action) error {
 	}
 	x.postmortem.Flush()
 	if err != nil {
-		// The core asks again at once, so this limits the rate.
-		time.Sleep(200 * time.Millisecond)
+		time.Sleep(releaseRetry)
 	}
 	return err
 }

@@ -20,8 +20,8 @@ func TestDataMountedOver(t *testing.T) {
 	}
 	may := func(when string, want bool) {
 		t.Helper()
-		if got := a.mayStart(); got != want || a.holds.dirEmpty.Load() == want {
-			t.Errorf("%s: may start %t, blank %t; want %t", when, got, a.holds.dirEmpty.Load(), want)
+		if got := !a.isBlank(); got != want || a.dataIsBlank() == want {
+			t.Errorf("%s: may start %t, blank %t; want %t", when, got, a.dataIsBlank(), want)
 		}
 	}
 	wal := os.DirFS(filepath.Join("..", "..", "..", "walsurgery", "testdata", "wal-3.6"))
@@ -45,10 +45,10 @@ func TestDataMountedOver(t *testing.T) {
 		t.Fatal(err)
 	}
 	may("emptied again", false)
-	a.allowStart(false)
+	a.endBlankHold(false)
 	may("released by a critical section", false)
-	a.allowStart(true)
-	if a.holds.dirEmpty.Load() || !a.mayStart() {
+	a.endBlankHold(true)
+	if a.dataIsBlank() || a.isBlank() {
 		t.Error("the core knows that there is no record: it may begin")
 	}
 }

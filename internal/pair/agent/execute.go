@@ -10,10 +10,12 @@ import (
 	"go.uber.org/zap"
 
 	"twok/arbiter"
+	"twok/internal/daemon"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/failpoint"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/maintain"
+	"twok/internal/pair/member"
 	"twok/internal/pair/postmortem"
 	"twok/internal/pair/statefile"
 	"twok/walsurgery"
@@ -84,11 +86,15 @@ func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Ev
 	case failover.Stop, failover.Halt:
 		a.endCampaign()
 		defer a.handOver.onHalted()
+		defer a.trySyncFence(nil) // afterwards, because no disk may delay the stop
 		return a.executor.perform(ctx, act, e)
 	case failover.Restart, failover.RepairRaft:
 		// A pass of the checks must not take the agent's own locks and stop for faults.
 		a.inspector.Checks.DiscardPass()
 		defer a.inspector.Checks.DiscardPass()
+		if err := a.syncFence(nil); err != nil && act.Kind == failover.Restart {
+			return setOutcome(e, err)
+		}
 		return a.executor.perform(ctx, act, e)
 	case failover.Swap:
 		defer a.announceRetraction(act)
@@ -96,7 +102,11 @@ func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Ev
 		a.mayStray.Store(false)
 		return setOutcome(e, evictStrays(ctx, a.cfg().DataDir))
 	case failover.Release:
-		a.allowStart(act.Empty)
+		a.endBlankHold(act.Empty)
+		if err := a.syncFence(nil); err != nil && a.starting.latest.Load().Permit {
+			daemon.Sleep(ctx, releaseRetry)
+			return setOutcome(e, err)
+		}
 		return a.executor.perform(ctx, act, e)
 	case failover.ReadData:
 		if act.Live {
@@ -137,7 +147,7 @@ func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Ev
 
 // An Agent supplies its executor's hooks. beginCampaign is in campaign.go.
 
-func (a *Agent) dataIsBlank() bool  { return a.holds.dirEmpty.Load() }
+func (a *Agent) dataIsBlank() bool  { return a.starting.dirEmpty.Load() }
 func (a *Agent) onMemberIDChanged() { a.poller.ReloadMemberID() }
 
 func (a *Agent) runningVersion(p etcdprocess.Process) uint32 { return a.poller.RunningVersion(p) }
@@ -149,7 +159,7 @@ func (a *Agent) onRepair(err error, suspect etcdprocess.StartID) {
 }
 
 func (a *Agent) onRecordRead(rec arbiter.Record) {
-	a.holds.mayStartEmpty.Store(false)
+	a.starting.mayStartEmpty.Store(false)
 	a.poller.LearnFromRecord(rec)
 	a.search.record.Store(&rec)
 }
@@ -210,6 +220,10 @@ type executor struct {
 
 	// locked says whether section has the locks, for those who run beside the site action.
 	locked atomic.Bool
+	// lockedDB is the database that the section has locked, or nil.
+	lockedDB atomic.Pointer[member.Lock]
+	// earlyLock is that of inspectStart, until a critical section takes it over. Nil: there is none.
+	earlyLock atomic.Pointer[member.Lock]
 	// raftChecks counts the checks of Raft's voters that are reading the WAL.
 	raftChecks atomic.Int32
 	// dryRun has the WAL opened for reading only, so that not even a torn end is cut off.

@@ -68,6 +68,7 @@ var causes = map[failover.Reason][]failover.ActionKind{
 	failover.RecordUnavailable:   {failover.ReadRecord, failover.Swap},
 	failover.RecordForbidden:     {failover.ReadRecord, failover.Swap},
 	failover.RecordMisconfigured: {failover.ReadRecord, failover.Swap},
+	failover.StartWaits:          {failover.ReadRecord, failover.Stop},
 	failover.WriteNotShown:       {failover.Swap},
 	failover.SwapRefused:         {failover.Swap},
 	failover.StateUnwritable:     {failover.Swap},

@@ -150,10 +150,13 @@ func (l *loop) tick() (e failover.Event) {
 	if now.Sub(l.lastTick) > tick {
 		l.lastTick = now
 	}
+	if !l.state.Start().Serves && a.cfg().Mode == daemon.Enforce {
+		a.followData()
+		a.readFence()
+	}
 	obs, readNow := a.poller.TakeObservation()
 	e.Obs = obs
 	e.ReadNow = readNow
-	e.Obs.AwaitsRecord = a.holds.awaitsRecord.Load()
 	e.Obs.MayStray = a.mayStray.Load()
 	return e
 }
@@ -164,6 +167,8 @@ func (l *loop) step(e failover.Event) []failover.Action {
 	etcd := l.agent.cfg().Etcd.Process()
 	if e.Kind == failover.Tick {
 		e.Obs.Running = etcd.Running
+		e.Obs.OtherProcess = etcd.Running && observe.ProcessID(etcd) != e.Obs.StartID
+		a.completeStart(&e.Obs, &l.state, etcd)
 		e.Obs.CrashLoops = exitsOnData(etcd, a.stall.lastWords.Load()) && !a.stateFile.Site().SetAside
 		a.inspector.Complete(&e.Obs, etcd)
 		e.Obs.Restarted = a.handOver.restarted(e.Obs, etcd)
@@ -189,6 +194,7 @@ func (l *loop) step(e failover.Event) []failover.Action {
 		line.Dropped = true
 	}
 	a.publishStep(l.state, e, next, line, etcd)
+	a.publishStart(&l.state, &next)
 	l.calls.cancelObsolete(&l.state, &next, e)
 	if needsRecordRead(&l.state, &next) {
 		a.poller.RequestRecordRead()
@@ -244,8 +250,8 @@ func rejoinIsMoving(s *failover.State) bool {
 		s.Why == failover.TokenPending || s.Purpose == failover.ForWhole
 }
 
-// awaitActionsAndUnlock waits for the actions in flight and releases the locks. It does so for a
-// fenced member too, because ending the agent is the operator's decision.
+// awaitActionsAndUnlock waits for the actions in flight and releases the locks. A fence stays on the
+// disk.
 func (l *loop) awaitActionsAndUnlock() {
 	end := time.After(shutdownGrace)
 	for ; l.inFlight > 0; l.inFlight-- {
@@ -256,6 +262,7 @@ func (l *loop) awaitActionsAndUnlock() {
 			return
 		}
 	}
+	l.agent.trySyncFence(nil)
 	if err := l.agent.unlock(); err != nil {
 		l.agent.log.Warn("the locks could not be released", zap.Error(err))
 	}

@@ -110,7 +110,6 @@ func (a *Agent) reconfigure(req *reloadRequest, c failover.Reload) {
 	a.poller.Reconfigure(cfg)
 	a.inspector.Reconfigure(cfg)
 	if c.NewMode {
-		a.poller.ReadDataDir()
 		a.gateStart()
 	}
 	a.saveEtcdSettings()
@@ -130,6 +129,7 @@ func (l *loop) reloadCore(change failover.Reload) []failover.Action {
 	line.Event = reloadEvent
 	line.Reload = &change
 	a.publishStep(l.state, failover.Event{}, next, line, a.cfg().Etcd.Process())
+	a.publishStart(&l.state, &next)
 	l.state = next
 	l.setIdle(false)
 	return actions

@@ -45,6 +45,9 @@ type statusFacts struct {
 	heldBack       bool            // see heldBack
 	locked         bool            // the agent holds the locks that keep etcd from running
 	single         bool            // the cluster has never been a pair
+	forcesNew      bool            // etcd has --force-new-cluster
+	restored       bool            // its data are a cluster of one that was restored from a snapshot
+	record         failover.Reason // why the record is of no use to this member, or None
 	byRehearsal    bool            // why is what the read of this member's data has found (P35)
 
 	etcd      etcdprocess.Process
@@ -72,6 +75,9 @@ func factsOf(s *failover.State, p etcdprocess.Process, now time.Time) statusFact
 	f.recordLost = s.RecordLost()
 	f.survivorServes = s.List.OK
 	f.single = s.IsSingle()
+	f.forcesNew = s.Obs.ForcesNewCluster
+	f.restored = s.Obs.Founded && s.Obs.Restored
+	f.record = s.RecordUseless()
 	f.byRehearsal = s.Whole() && f.why == s.Obs.Ineligible
 	f.comingBack = s.Rec.HandOver && s.Obs.Restarted && !s.Phase.HasLeader()
 	if !p.Running && !p.Ended.IsZero() {
@@ -90,6 +96,8 @@ var verdicts = []struct {
 	{(*statusFacts).diskFails, (*statusFacts).diskFailing},
 	{(*statusFacts).isOnlyBarred, (*statusFacts).barred},
 	{(*statusFacts).onlyObserves, because(failover.ModeObserve)},
+	{(*statusFacts).waitsForStart, (*statusFacts).startWaits},
+	{(*statusFacts).isRestoredAlone, (*statusFacts).restoredAlone},
 	{(*statusFacts).lacksLeaderAndRecord, (*statusFacts).recordToRemake},
 	{(*statusFacts).lacksEtcd, (*statusFacts).etcdNotStarted},
 	{(*statusFacts).survivorRefuses, (*statusFacts).survivorError},
@@ -369,6 +377,7 @@ var waitingForByReason = map[failover.Reason]string{
 	failover.SwapUnknown:    "the outcome of the claim",
 	failover.RateLimited:    "etcd to have run for a while",
 	failover.StoppedOnLoss:  "the survivor to respond",
+	failover.StartWaits:     "the record to allow etcd's start",
 	failover.ApplyingLog:    "etcd to apply its log",
 	failover.VoteUnsure:     "the other member's agent to check its Raft configuration",
 	failover.WriteNotShown:  "the store to show a write",

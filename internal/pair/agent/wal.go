@@ -215,7 +215,7 @@ func (x *executor) discardOldWALs() error {
 	}
 	older := names[:max(len(names)-1, 0)]
 	for _, name := range older {
-		if err := walsurgery.Discard(name); err != nil {
+		if err := errors.Join(member.UnfenceWAL(name), walsurgery.Discard(name)); err != nil {
 			x.log.Warn("failed to remove an older replaced WAL", zap.Error(err))
 			continue
 		}

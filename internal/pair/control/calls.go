@@ -18,25 +18,44 @@ import (
 
 // The routes. All take POST.
 const (
-	RejoinRoute   = "/rejoin"
-	StartRoute    = "/start"
-	HandOverRoute = "/hand-over"
+	RejoinRoute     = "/rejoin"
+	StartRoute      = "/start"
+	HandOverRoute   = "/hand-over"
+	AllowStartRoute = "/allow-start"
 )
 
-// AnnounceStart tells the agent that etcd is about to start, and returns when etcd may.
+// AnnounceStart tells the agent that etcd is about to start, and returns when etcd may be run. If
+// that etcd will have to wait, the text says why.
 //
 // Errors: ErrNoAgent, or of the connection.
-func AnnounceStart(ctx context.Context, dataDir string) error {
-	_, err := post(ctx, dataDir, StartRoute, nil)
-	return err
+func AnnounceStart(ctx context.Context, dataDir string) (text []byte, err error) {
+	return post(ctx, dataDir, StartRoute, nil)
 }
 
 // AwaitRejoin returns when a member that was out is a voter again, or when the agent gives up.
 //
 // Errors: ErrNoAgent, or of the connection.
-func AwaitRejoin(ctx context.Context, dataDir string) error {
-	_, err := post(ctx, dataDir, RejoinRoute, nil)
-	return err
+func AwaitRejoin(ctx context.Context, dataDir string) (text []byte, err error) {
+	return post(ctx, dataDir, RejoinRoute, nil)
+}
+
+// AllowStartAnswer is the agent's answer to AllowStart. It is zero if etcd does not wait.
+type AllowStartAnswer struct {
+	Allowed bool `json:"allowed"`
+	// Fenced is the reason of a member that is known to be outdated, and so stays stopped.
+	Fenced string `json:"fenced,omitempty"`
+	Remedy string `json:"remedy,omitempty"`
+}
+
+// AllowStart lets an etcd start that waits for the record (P38).
+//
+// Errors: ErrNoAgent, or of the connection.
+func AllowStart(ctx context.Context, dataDir string) (answer AllowStartAnswer, err error) {
+	body, err := post(ctx, dataDir, AllowStartRoute, nil)
+	if err == nil {
+		err = json.Unmarshal(body, &answer)
+	}
+	return answer, err
 }
 
 // HandOverRequest tells the agent that etcd is about to stop, and asks it for a hand-over. The

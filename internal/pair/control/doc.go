@@ -1,8 +1,9 @@
-// Package control connects twok hand-over, announce-start and await-rejoin to their agent.
+// Package control connects twok hand-over, announce-start, await-rejoin and allow-start to their
+// agent.
 //
 //	out, err := control.HandOver(ctx, dataDir, control.HandOverRequest{Wait: wait, Timeout: timeout})
 //
-// These commands run inside etcd's unit. Because the agent does the work, that unit needs none of
+// The first three run inside etcd's unit. Because the agent does the work, that unit needs none of
 // the agent's settings and secrets. They speak HTTP over an abstract Unix socket, named after
 // the inode of the data directory, so there is no file, and the mount namespaces may differ.
 //

@@ -28,6 +28,7 @@
 //   - Claim, Confirm, NoteWhole, …: every change of the record (P2, P10, P14, P15, P17).
 //   - Refusals: what forbids each operation, as one table (rules.go).
 //   - KeepLog, State.LosesWrites: whether a loser may keep its log, or has to report it (P13, P36).
+//   - Start.WhyNot: whether etcd may start (P38).
 //   - Title.Outranks: which of two lone leaders goes on (P37).
 //   - Step: when to poll, stop, claim, append, fence, and how to rejoin (P7, P12, P14, P16);
 //     when to repair or restart etcd (P33), and to transfer the leadership (P32).

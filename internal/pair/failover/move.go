@@ -102,6 +102,19 @@ func (s *State) RecordLost() Reason {
 	return None
 }
 
+// RecordUseless says why the last read has not shown this member's record, or None.
+func (s *State) RecordUseless() Reason {
+	switch {
+	case s.RecStatus != Readable:
+		return s.RecStatus.Reason()
+	case s.RecordIsForeign():
+		return RecordForeign
+	case s.relation() == elsewhere:
+		return RecordElsewhere
+	}
+	return None
+}
+
 // IsSingle says whether this member leads a cluster that has never been a pair, and nothing else is
 // wrong. It has a record only from the moment when a learner is ready to join it (P3).
 func (s *State) IsSingle() bool {

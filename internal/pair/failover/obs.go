@@ -102,18 +102,32 @@ type Obs struct {
 	MayStray bool
 	// NextStartUntested says that etcd's next start is the first with a new program or new settings.
 	NextStartUntested bool `json:"Untried"`
-	// AwaitsRecord says that a lone member's etcd is kept from starting until the record was read
-	// (P16).
-	AwaitsRecord bool `json:"Unjudged"`
+
+	// etcd's start (P38).
+
+	// Lone says that etcd is the only voter by its data or by its flags, and may be of a pair.
+	Lone             bool
+	ForcesNewCluster bool // it has --force-new-cluster
+	// Aged says that its process is too old to be starting. It counts only at the agent's own start.
+	Aged bool
+	// OtherProcess says that the process which runs now is a later one than that of StartID.
+	OtherProcess bool
+	// FenceOnDisk is the reason of the fence in the data directory, which may be an earlier agent's.
+	FenceOnDisk Reason
+	// LockLost says that a person has replaced the data whose locks the agent holds.
+	LockLost bool
+	Waiver   Waiver
 
 	// The local member.
 
-	Blank   bool   // the data directory holds no WAL, and etcd is kept from starting on it
-	Founded bool   // the data never had another member (P23)
-	InUse   bool   // with Founded: it has keys, and is too old or too much written to be new
-	Segment uint64 // number of the newest WAL segment; zero: not known, or the first
-	Alarm   bool   // etcd has the alarm NOSPACE
-	Denied  bool   // etcd's authentication refused the agent, and has not let it in since
+	Blank   bool // the data directory holds no WAL, and etcd is kept from starting on it
+	Founded bool // the data never had another member (P23)
+	InUse   bool // with Founded: it has keys, and is too old or too much written to be new
+	// Restored says, with Founded, that the data come from a snapshot.
+	Restored bool
+	Segment  uint64 // number of the newest WAL segment; zero: not known, or the first
+	Alarm    bool   // etcd has the alarm NOSPACE
+	Denied   bool   // etcd's authentication refused the agent, and has not let it in since
 	// OtherAlarm says that etcd last reported another alarm than NOSPACE, or an error.
 	OtherAlarm bool `json:"Corrupt"`
 	// BarringCheck is the name of the preflight check that bars this member. Empty: none.

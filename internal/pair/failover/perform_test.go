@@ -198,7 +198,7 @@ func (s *site) carry(a Action, e *Event) {
 			w.violation("%s starts etcd on an empty disk, and there is a record", s.name)
 		}
 		if s.blank = false; s.waits {
-			s.waits, s.away = false, false
+			s.waits, s.away, s.waiver = false, false, NoWaiver
 		}
 		if s.locked || !d.running {
 			s.startEtcd()

@@ -98,6 +98,7 @@ func (m *machine) enter(p Phase) {
 	s.Lacks = None
 	if p == Lost {
 		s.Why = NamedOther
+		s.Permit = false // it rested on an older record
 	}
 }
 

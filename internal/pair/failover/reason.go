@@ -102,6 +102,7 @@ const (
 	NotKeepingUp    // as a voter this learner would stop the writes again (P12)
 	SnapshotDue     // starts of etcd without the agent could give its Raft other voters (P33)
 	SplitBrain      // the other member leads alone too, by a better title (P37)
+	StartWaits      // etcd would lead alone, and the record has not allowed its start (P38)
 
 	// Only a status has these. No rule asks for them.
 	WriteFailed    // the store answers reads, and a write of the record has failed
@@ -206,10 +207,10 @@ var reasonText = [numReasons]text{
 		"is such a user"},
 	Barred: {"preflight", "a failed check prevents the agent from stopping etcd: twok agent --check " +
 		"reports which one, and how to fix it"},
-	Founded: {"founded-anew", "etcd started a new cluster, on an empty disk or from a snapshot that " +
-		"was restored on this member only, so the agent keeps it stopped: it rejoins automatically " +
-		"when the other member leads alone; to keep the new cluster instead, stop the other member " +
-		"and retire the old record with twok arbiter forget"},
+	Founded: {"founded-anew", "etcd would serve a new cluster at a site of the pair, so the agent " +
+		"keeps it stopped: after an empty disk, it rejoins automatically when the other member leads " +
+		"alone; to keep the new cluster instead, stop the other member and retire the old record with " +
+		"twok arbiter forget"},
 	FoundedInUse: {"own-cluster", "this etcd is a separate cluster that holds data, but the record " +
 		"belongs to a pair that had a member here; twok changes nothing: to keep this cluster, give " +
 		"the agent another --arbiter; to discard it and rejoin that pair, stop etcd and move the " +
@@ -317,6 +318,9 @@ var reasonText = [numReasons]text{
 	SplitBrain: {"split-brain", "the other member leads alone too, by a newer record or claim, so " +
 		"this etcd stays stopped: give this agent the other agent's arbiter, and this member rejoins; " +
 		"to keep this member's data instead, see docs/tasks/split-brain.md"},
+	StartWaits: {"start-waits", "this etcd would accept writes alone, so it starts when the record " +
+		"shows that the other member does not; if you are sure that the other member is down and has " +
+		"not taken over, run `twok allow-start` here"},
 	WriteFailed: {"write-failed",
 		"the store serves reads but does not accept writes: check its disk, its quota and its log"},
 	DiskFailing: {"disk-failing", "the disk of the data directory has failed or hangs: see dmesg; " +

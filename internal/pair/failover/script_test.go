@@ -42,6 +42,7 @@ import (
 //	version S 3.6|3.7, untried S (its etcd's next start is the first one of something new), blind S on|off, snapshot S, restore S, purge S, segments S N, store S trusted|untested|faulty, apply-late, dup S, prefer S, third up|down
 //	unseen S on|off           etcd's client port refuses the agent
 //	supervise S               agent and etcd start anew, and etcd waits for the agent's start check
+//	allow-start S             twok allow-start (P38)
 //	wipe S [joins]            the disk is replaced; joins: etcd is told to join a cluster that exists
 //	show
 func TestScripts(t *testing.T) {
@@ -97,7 +98,7 @@ func (w *world) command(cmd string, as []string) error {
 	}
 	s := w.site(arg(0))
 	needs := map[string]bool{"arbiter": true, "next": true, "hold": true, "carry": true, "go": true, "kill": true, "start": true, "crash": true,
-		"boot": true, "tail": true, "version": true, "untried": true, "blind": true, "unseen": true, "supervise": true, "snapshot": true, "restore": true, "dup": true, "prefer": true, "purge": true, "segments": true, "store": true, "wipe": true, "drain": true, "hand-over": true, "restarted": true, "on-loss": true,
+		"boot": true, "tail": true, "version": true, "untried": true, "blind": true, "unseen": true, "supervise": true, "allow-start": true, "snapshot": true, "restore": true, "dup": true, "prefer": true, "purge": true, "segments": true, "store": true, "wipe": true, "drain": true, "hand-over": true, "restarted": true, "on-loss": true,
 		"raft": true, "unsafe": true, "busy": true, "impaired": true, "weight": true, "removed": true}
 	if needs[cmd] && s == nil {
 		return fmt.Errorf("%s: which agent?", cmd)
@@ -258,7 +259,9 @@ func (w *world) command(cmd string, as []string) error {
 	case "supervise": // the agent starts, and keeps etcd down until it has checked the data
 		s.kill()
 		s.etcd.running, s.etcd.leads, s.away, s.waits = false, false, true, true
-		s.up, s.s = true, New(testParams, s.own)
+		s.up, s.s, s.checksStarts = true, New(testParams, s.own), true
+	case "allow-start":
+		s.waiver = WaivedByCommand
 	case "snapshot":
 		c := s.etcd
 		c.log = append([]entry(nil), c.log...)

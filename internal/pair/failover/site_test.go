@@ -20,6 +20,9 @@ func (s *site) step(e Event) {
 	before := s.s
 	after, acts := Step(before, e)
 	s.s = after
+	if why := after.Start().WhyNot(); s.checksStarts && why != DiskBlank {
+		s.fence = why
+	}
 	if w.states != nil {
 		w.states[after] = true
 	}

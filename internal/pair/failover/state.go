@@ -196,6 +196,7 @@ type State struct {
 	Flapping
 	StopLimits
 	CriticalSection
+	Admission
 	Rejoin
 	LeaderState
 
@@ -310,8 +311,8 @@ const (
 	OrderedClaim
 	// GiveBack gives this member's claim back (P21).
 	GiveBack
-	// StartCheck checks a lone member's data against the record before its etcd starts (P16). No claim
-	// follows, and a failure lets etcd start.
+	// StartCheck checks a lone member's data against the record before its etcd starts (P38). No claim
+	// follows.
 	StartCheck
 )
 

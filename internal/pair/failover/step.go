@@ -105,6 +105,9 @@ func (m *machine) tick() {
 		m.stepFenced()
 		return
 	}
+	if m.checkStart() {
+		return
+	}
 	if !m.stepBlind() {
 		m.stepPhase()
 	}
@@ -272,6 +275,7 @@ func (m *machine) onSiteReply(kind ActionKind) {
 		if m.e.Outcome == Failed {
 			s.PeerGone = true // the restart is due again
 			s.PeerBack = 0
+			s.Permit = false
 		}
 	case ListMembers:
 		m.onListed()

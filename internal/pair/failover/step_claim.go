@@ -39,7 +39,7 @@ func (m *machine) onRecordDeciding() {
 	case !s.FreshRead:
 		s.FreshRead = m.emit(Action{Kind: ReadRecord})
 	case s.RecStatus == Unavailable && m.retryCall(): // resumeCriticalSection reads again
-	case s.RecStatus != Readable:
+	case s.RecStatus != Readable && (s.Section != StartCheck || s.arbiterIsSilent()):
 		m.abortSection(s.RecStatus.Reason())
 	default:
 		m.emit(Action{Kind: ReadData, Index: s.Rec.Confirmed.Index, Live: s.Live()})
@@ -63,6 +63,10 @@ func (m *machine) onDataRead() {
 		m.decideClaim()
 	case Preparing:
 		m.rewriteForRejoin()
+	case Fenced:
+		if s.Fence.Why == StartWaits {
+			m.finishStartCheck()
+		}
 	}
 }
 
@@ -292,7 +296,7 @@ func (m *machine) claimer() uint64 { return m.s.facts().Self }
 func (m *machine) abortSection(why Reason) {
 	s := &m.s
 	if s.Section == StartCheck {
-		m.allowStart(Action{}) // a record that cannot be read does not keep a true survivor down
+		m.finishStartCheck()
 		return
 	}
 	if s.Live() {
@@ -321,6 +325,7 @@ func (m *machine) abortSection(why Reason) {
 		return
 	}
 	m.allowStart(Action{})
+	s.Permit = !s.Obs.Lone // a later order may name the other member (P38)
 	s.Why = why
 }
 
@@ -329,7 +334,7 @@ func (m *machine) onReleased() {
 	s := &m.s
 	if m.e.Outcome != Done {
 		// etcd cannot start while the locks are held, so ask again.
-		m.release(Action{})
+		m.unlock(Action{})
 		return
 	}
 	s.Locked = false

@@ -9,7 +9,10 @@ func (m *machine) fence(why Reason) {
 }
 
 // keepDown marks the member as fenced, with locks that safety needs. release ends that.
-func (m *machine) keepDown(why Reason) { m.s.Fence = Fence{Why: why} }
+func (m *machine) keepDown(why Reason) {
+	m.s.Fence = Fence{Why: why}
+	m.s.Permit = false
+}
 
 func (m *machine) lockFenced() {
 	if !m.s.Locked {
@@ -30,6 +33,14 @@ func (m *machine) allowStart(release Action) bool {
 func (m *machine) stepFenced() {
 	s := &m.s
 	if m.unlockIfHalted() {
+		return
+	}
+	if s.Obs.LockLost && m.unlock(Action{}) { // the new data get a check of their own
+		m.enter(Releasing)
+		return
+	}
+	if s.Fence.Why == StartWaits {
+		m.stepWaiting()
 		return
 	}
 	if s.foundedInUse() && s.idleUnderLocks() { // it grew during the stop (P23)
@@ -57,6 +68,10 @@ func (m *machine) stepFenced() {
 // fence.
 func (m *machine) onRecordFenced() {
 	s := &m.s
+	if s.Fence.Why == StartWaits {
+		m.onRecordWaiting()
+		return
+	}
 	// A record that was never read in this store has not ended: its URL may be mistyped (P29).
 	ended := s.Obs.Founded && s.RecordKnown() && s.RecStatus == Absent
 	if ended && s.idleUnderLocks() {

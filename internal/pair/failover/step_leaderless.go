@@ -6,10 +6,6 @@ import "cmp"
 // the other member's list, and has the WAL read.
 func (m *machine) stepLeaderless() {
 	s, o, p := &m.s, m.s.Obs, m.s.P
-	if o.AwaitsRecord {
-		m.beginStartCheck()
-		return
-	}
 	if o.Blank {
 		m.pollRecord(p.RecordBusy)
 		m.stepBlank()

@@ -24,6 +24,7 @@ func (m *machine) beginLive() bool {
 		return true
 	}
 	s.Section = LiveClaim
+	s.Serving = Admitted // it may never have had a leader, and will have its first one alone
 	m.enter(Deciding)
 	s.FreshRead = m.emit(Action{Kind: ReadRecord})
 	return true

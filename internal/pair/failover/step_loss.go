@@ -54,15 +54,18 @@ func (s *State) mayLeadAlone() bool {
 // whether it did. A tool such as etcdutl would wait for them for ever (P27).
 func (m *machine) unlockIfHalted() bool {
 	s := &m.s
-	if !s.Fence.Optional || s.Obs.StartState != StartStopped {
+	needless := s.Fence.Optional || s.Fence.Why == StartWaits && s.Obs.FenceOnDisk != None
+	if !needless || s.Obs.StartState != StartStopped || !m.unlock(Action{Halted: true}) {
 		return false
 	}
-	return m.allowStart(Action{Halted: true})
+	m.enter(Releasing)
+	return true
 }
 
 // AwaitsLock says whether an announced start of etcd should wait, because this agent is about to
-// take the locks (P27).
+// take the locks (P27, P38).
 func (s *State) AwaitsLock() bool {
-	allowed := s.facts().refusal(ToStopOnLoss) == None
-	return !s.Locked && (s.Phase == Fenced || s.claimedAgainst() && allowed)
+	removed := s.claimedAgainst() && s.facts().refusal(ToStopOnLoss) == None
+	unchecked := !s.Obs.Blank && s.Start().WhyNot() != None
+	return !s.Locked && (s.Phase == Fenced || removed || unchecked)
 }

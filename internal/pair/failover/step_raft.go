@@ -129,14 +129,26 @@ func (m *machine) keepRaftRight() {
 
 // restart has etcd restarted, and says whether the table and the slot allowed that.
 func (m *machine) restart(op Operation) bool {
-	return m.emit(Action{Kind: Restart, For: op, Repair: m.refusal(ToChangeData) == None})
+	if !m.emit(Action{Kind: Restart, For: op, Repair: m.refusal(ToChangeData) == None}) {
+		return false
+	}
+	m.s.Permit = true
+	return true
 }
 
-// release gives the locks back, and lets etcd start with the right voters. Nothing refuses that. It
-// is the one way out of a fence.
+// release gives the locks back, and lets etcd start with the right voters. Nothing refuses that.
 func (m *machine) release(a Action) bool {
+	if !m.unlock(a) {
+		return false
+	}
+	m.s.Permit = true
+	return true
+}
+
+// unlock gives the locks back without a permit, so a fence on the disk stays (P38).
+func (m *machine) unlock(a Action) bool {
 	a.Kind = Release
-	a.Repair = m.refusal(ToChangeData) == None
+	a.Repair = !m.s.Obs.LockLost && m.refusal(ToChangeData) == None
 	if !m.emit(a) {
 		return false
 	}

@@ -73,7 +73,9 @@ func (m *machine) advanceTimers() {
 	if o.StartID != s.Obs.StartID {
 		s.WALCheck = DataUnchecked // another etcd may have another log to work through
 	}
+	before := s.Obs
 	s.Obs = o
+	s.followStart(&before)
 	s.RaftPast = s.RaftPast.after(&o)
 	switch {
 	case s.HasQuorum():

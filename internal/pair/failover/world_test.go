@@ -100,7 +100,11 @@ type site struct {
 	untried uint32 // the start of etcd after which the next one is the first one of something new
 	unseen  bool   // etcd's client port refuses the agent
 	waits   bool   // etcd is kept from starting until its data are checked
-	blank   bool   // the disk is new, and etcd is kept from starting on it
+	// checksStarts is set by the command supervise. fence is on the disk from then on (P38).
+	checksStarts bool
+	fence        Reason
+	waiver       Waiver
+	blank        bool // the disk is new, and etcd is kept from starting on it
 
 	raft      RaftCheck
 	unsafe    bool // its etcd has --force-new-cluster
@@ -411,11 +415,16 @@ func (w *world) write(n int) string {
 
 func (s *site) obs() Obs {
 	w, e := s.w, &s.etcd
-	o := Obs{StartID: e.start, Version: e.version, Member: e.id, Cluster: clusterID, PeerID: s.other().etcd.id, PeerVersion: s.other().etcd.version, Store: s.trust, Blank: s.blank, JoinsExisting: s.joins, NextStartUntested: s.untried == e.start, AwaitsRecord: s.waits, Restarted: s.restarted}
+	o := Obs{StartID: e.start, Version: e.version, Member: e.id, Cluster: clusterID, PeerID: s.other().etcd.id, PeerVersion: s.other().etcd.version, Store: s.trust, Blank: s.blank, JoinsExisting: s.joins, NextStartUntested: s.untried == e.start, Restarted: s.restarted}
 	o.Raft, o.Unsafe, o.HandedOver, o.MayStray = s.raft, s.unsafe, s.removed, s.stray
 	o.PeerArmed, _ = s.other().s.Armed()
 	o.PeerPreferred = s.other().preferred
 	o.Impaired = s.sick
+	o.Running, o.FenceOnDisk, o.Waiver = s.checksStarts && s.alive(), s.fence, s.waiver
+	if ms, _ := e.conf(e.commit); s.checksStarts {
+		voters := VotersOf(ms)
+		o.Lone = voters.Count == 1 && voters.IDs[0] == e.id
+	}
 	o.SetSilent(EtcdUnreachable)
 	o.SetToken(e.token(e.commit))
 	o.PeerReachable = w.link && s.other().alive()

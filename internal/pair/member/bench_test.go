@@ -89,7 +89,7 @@ func BenchmarkRead(b *testing.B) {
 	}{{"token oldest", 1}, {"token newest", n}} {
 		b.Run(c.name, func(b *testing.B) {
 			dir := bigDirectory(b, n, c.at, encode(b, tok, "n"))
-			lock, err := tryLock(dir)
+			lock, err := TryLock(dir)
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -45,9 +45,9 @@ type Lock struct {
 	backend  *Backend // open, or nil
 }
 
-// tryLock takes the lock without waiting. ErrHeld when somebody has it,
+// TryLock takes the lock without waiting. ErrHeld when somebody has it,
 // fs.ErrNotExist when there is no database, ErrReplaced as for Wait.
-func tryLock(dataDir string) (*Lock, error) {
+func TryLock(dataDir string) (*Lock, error) {
 	path := DBPath(dataDir)
 	fd, err := openDB(path)
 	if err != nil {
@@ -66,7 +66,7 @@ func tryLock(dataDir string) (*Lock, error) {
 // WithLock runs f while it holds the database's lock, so that a starting etcd reads nothing
 // meanwhile. It does not wait: the error is ErrHeld if somebody has the lock.
 func WithLock(dataDir string, f func() error) error {
-	l, err := tryLock(dataDir)
+	l, err := TryLock(dataDir)
 	if err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func WithLock(dataDir string, f func() error) error {
 // Held takes the lock for a moment: do not call it beside a claim, whose lock changes between
 // shared and exclusive. While etcd swaps the file, as at the end of a defrag, it holds no lock.
 func Held(dataDir string) (bool, error) {
-	l, err := tryLock(dataDir)
+	l, err := TryLock(dataDir)
 	switch {
 	case errors.Is(err, ErrHeld):
 		return true, nil
@@ -127,6 +127,13 @@ func (l *Lock) Verify() error {
 		return err
 	}
 	return l.samePath()
+}
+
+// IsReplaced says whether the path has ceased to name the locked file.
+func (l *Lock) IsReplaced() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return errors.Is(l.samePath(), ErrReplaced)
 }
 
 func (l *Lock) samePath() error {

@@ -52,7 +52,7 @@ func TestEtcdWaits(t *testing.T) {
 		if _, err := c.Put(lab.Context(t), "k", "v"); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := tryLock(s.DataDir); !errors.Is(err, ErrHeld) {
+		if _, err := TryLock(s.DataDir); !errors.Is(err, ErrHeld) {
 			t.Fatalf("beside a running etcd: %v, want ErrHeld", err)
 		}
 		// Not SIGKILL: the first batch with the members may not be in the database yet.

@@ -62,7 +62,7 @@ func fakeDir(t *testing.T) string {
 
 func mustTry(t *testing.T, dir string) *Lock {
 	t.Helper()
-	l, err := tryLock(dir)
+	l, err := TryLock(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,7 +96,7 @@ func openFDs(t *testing.T) int {
 func TestTryLock(t *testing.T) {
 	dir := fakeDir(t)
 	l := mustTry(t, dir)
-	if _, err := tryLock(dir); !errors.Is(err, ErrHeld) {
+	if _, err := TryLock(dir); !errors.Is(err, ErrHeld) {
 		t.Fatalf("second lock: %v, want ErrHeld", err)
 	}
 	if err := l.Verify(); err != nil {
@@ -113,7 +113,7 @@ func TestTryLock(t *testing.T) {
 	mustTry(t, dir)
 
 	empty := t.TempDir()
-	if _, err := tryLock(empty); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := TryLock(empty); !errors.Is(err, fs.ErrNotExist) {
 		t.Fatalf("no database: %v, want fs.ErrNotExist", err)
 	}
 	if _, err := queue(empty); !errors.Is(err, fs.ErrNotExist) {
@@ -208,7 +208,7 @@ func TestAbandonRace(t *testing.T) {
 	before := openFDs(t)
 	granted := 0
 	for i := range 500 {
-		held, err := tryLock(dir)
+		held, err := TryLock(dir)
 		if err != nil {
 			t.Fatalf("round %d: a lock was left over: %v", i, err)
 		}
@@ -265,7 +265,7 @@ func TestQueueSignalsAndClose(t *testing.T) {
 	}
 	held.Release()
 	<-q.granted
-	if _, err := tryLock(dir); !errors.Is(err, ErrHeld) {
+	if _, err := TryLock(dir); !errors.Is(err, ErrHeld) {
 		t.Fatalf("granted, yet not held: %v", err)
 	}
 	for range 2 {
@@ -300,7 +300,7 @@ func TestBackend(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := tryLock(dir); !errors.Is(err, ErrHeld) {
+		if _, err := TryLock(dir); !errors.Is(err, ErrHeld) {
 			t.Fatalf("with the backend open: %v, want ErrHeld", err)
 		}
 		if err := errors.Join(b.Close(), b.Close()); err != nil {

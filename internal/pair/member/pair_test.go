@@ -135,7 +135,7 @@ func (p *pair) stop() {
 		p.flush()
 		p.kill()
 		for _, site := range lab.Sites {
-			lock, err := tryLock(p.Site(site).DataDir)
+			lock, err := TryLock(p.Site(site).DataDir)
 			p.Must(err)
 			db, err := readDatabase(lock)
 			p.Must(errors.Join(err, lock.Release()))
@@ -189,7 +189,7 @@ func (p *pair) open(site string) (*Lock, *walsurgery.Log) {
 
 func open(t testing.TB, dir string) (*Lock, *walsurgery.Log) {
 	t.Helper()
-	lock, err := tryLock(dir)
+	lock, err := TryLock(dir)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -195,7 +195,7 @@ func TestPeek(t *testing.T) {
 		if after := p.treeOf(dir); after != before {
 			t.Errorf("before:\n%s\nafter:\n%s", before, after)
 		}
-		if l, err := tryLock(dir); err != nil || l.Release() != nil {
+		if l, err := TryLock(dir); err != nil || l.Release() != nil {
 			t.Errorf("the lock was kept: %v", err)
 		}
 

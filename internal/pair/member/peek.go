@@ -47,7 +47,7 @@ func PeekDir(dataDir, walDir string) (Peek, error) {
 	}
 	p.Member = md.MemberID
 	p.Cluster = md.ClusterID
-	lock, err := tryLock(dataDir)
+	lock, err := TryLock(dataDir)
 	if err != nil {
 		return p, fmt.Errorf("peek into %s: %w", dataDir, err)
 	}

@@ -24,14 +24,18 @@ func (p *Poller) LearnFromList(ms []etcdapi.Member) {
 // learnFromOwnList is LearnFromList for the local etcd, and says whether that has founded its
 // cluster, and whether such a cluster is in use (P23).
 func (p *Poller) learnFromOwnList(ms []etcdapi.Member) (founded, inUse bool) {
+	p.mu.Lock()
+	p.data.foundedByLog = p.data.foundedByLog && len(ms) <= 1
+	byLog := p.data.foundedByLog
+	p.mu.Unlock()
 	if len(ms) == 1 {
-		founded, inUse = p.onlyEver(ms[0].ID)
+		founded, inUse = p.isFounded(ms[0].ID, byLog)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// The list of such a cluster may have nothing to do with this site: a restore gives its member the
 	// name default at localhost. So it counts only if neither the past nor etcd's flags say anything.
-	if !founded || p.flagsReadFor != 0 && len(p.stateFile.Site().PeerURLs) == 0 {
+	if !founded || p.hasFlags && len(p.stateFile.Site().PeerURLs) == 0 {
 		p.learnAddresses(ms)
 	}
 	return founded, inUse

@@ -2,7 +2,6 @@ package observe
 
 import (
 	"context"
-	"errors"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -13,12 +12,11 @@ import (
 
 	"twok/internal/daemon"
 	etcdapi "twok/internal/etcd/api"
+	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
-	"twok/internal/pair/member"
 	"twok/internal/pair/preflight"
 	"twok/internal/pair/statefile"
 	"twok/internal/pair/vitals"
-	"twok/walsurgery"
 )
 
 // Poller polls the local etcd and probes the other member. Its latest observation is what the next
@@ -51,6 +49,7 @@ type Poller struct {
 	// flagsReadFor is the start of etcd whose flags and version were read last, as Obs.StartID. Any
 	// other start is read at once.
 	flagsReadFor uint32
+	hasFlags     bool   // those of any start were read
 	etcdErr      string // see EtcdError
 	// reported is the minor version that etcd has reported last, and reportedBy that start of etcd.
 	reported, reportedBy uint32
@@ -75,14 +74,16 @@ type Poller struct {
 
 	idle idleState
 
-	blank     func() bool // see NewPoller
-	onlyVoter bool        // see OnlyVoter
+	blank      func() bool // see NewPoller
+	supervises bool
+	data       dataWatch
 }
 
 // NewPoller returns a Poller that has observed nothing. blank says whether the agent keeps etcd
 // from starting on an empty data directory.
 func NewPoller(cfg Config, state SiteStore, blank func() bool) *Poller {
-	return &Poller{cfg: cfg, stateFile: state, log: cfg.Logger, blank: blank,
+	_, supervises := cfg.Etcd.(etcdprocess.Commander)
+	return &Poller{cfg: cfg, stateFile: state, log: cfg.Logger, blank: blank, supervises: supervises,
 		idle: idleState{tick: make(chan struct{}, 1)}}
 }
 
@@ -94,61 +95,6 @@ func (p *Poller) Reconfigure(cfg Config) {
 	p.vitals.answeredAt = time.Time{} // the reload is no pause
 	p.cfg = cfg
 	p.peerPreferred = false // until the report is compared with the new weight
-}
-
-// OnlyVoter says whether the database had this member as its only voter at the last ReadDataDir.
-func (p *Poller) OnlyVoter() bool { return p.onlyVoter }
-
-// ReadDataDir learns from the data directory what a silent etcd cannot be asked for.
-func (p *Poller) ReadDataDir() {
-	peek, err := member.PeekDir(p.cfg.DataDir, p.cfg.walDir())
-	if err != nil && !errors.Is(err, member.ErrHeld) {
-		p.log.Info("the data directory cannot be read yet", zap.Error(err))
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.obs.Member = p.stateFile.Site().MemberID
-	p.obs.PeerVersion = p.stateFile.Site().OtherVersion
-	if peek.Member != 0 {
-		p.obs.Member = peek.Member
-		p.obs.Cluster = peek.Cluster
-	}
-	if peek.TokenRead {
-		p.obs.SetToken(peek.Token)
-		p.obs.OtherAlarm = peek.Corrupt
-		p.obs.Founded = peek.Founded
-		if peek.InUse && p.stateFile.Site().FencedAsNew {
-			_, peek.InUse = p.onlyEver(peek.Member)
-		}
-		p.obs.InUse = peek.InUse
-		voters := failover.VotersOf(member.Configuration(peek.Members))
-		p.onlyVoter = voters.Count == 1 && voters.IDs[0] == peek.Member
-	}
-	if len(peek.Members) > 0 && !peek.Founded {
-		p.learnAddresses(peek.Members)
-	}
-	p.setOtherID()
-}
-
-// ReloadMemberID takes the member ID from the WAL, after it was rewritten.
-func (p *Poller) ReloadMemberID() {
-	md, err := walsurgery.ReadMetadata(p.cfg.walDir())
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if err != nil {
-		p.log.Warn("the WAL's metadata cannot be read", zap.Error(err))
-		return
-	}
-	err = p.stateFile.UpdateSite(func(s *statefile.Site) bool {
-		changed := s.MemberID != md.MemberID
-		s.MemberID = md.MemberID
-		return changed
-	})
-	if err != nil {
-		p.log.Warn("the new member ID could not be stored", zap.Error(err))
-	}
-	p.epoch++
-	p.obs = p.obs.WithNewID(md.MemberID, md.ClusterID)
 }
 
 // SetToken notes a token that the agent has just written. A poll that began earlier is dropped,
@@ -182,6 +128,7 @@ func (p *Poller) TakeObservation() (o failover.Obs, readNow bool) {
 	if urls := p.stateFile.Site().PeerURLs; len(urls) > 0 {
 		o.LocalPeerURL = statefile.PublicURL(urls[0])
 	}
+	p.completeStart(&o)
 	p.contact = false
 	p.readNow = false
 	return o, readNow

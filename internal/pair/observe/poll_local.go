@@ -269,6 +269,7 @@ func (p *Poller) readMembers(ctx context.Context, o *failover.Obs) error {
 		return nil
 	}
 	o.Founded, o.InUse = p.learnFromOwnList(ms)
+	o.Lone = o.Voters.Count == 1 && !o.Learner
 	o.PeerURLsChanged = slices.ContainsFunc(ms, func(m etcdapi.Member) bool {
 		return m.ID == o.Member && p.stateFile.Site().IsFormer(m.PeerURLs)
 	})
@@ -297,21 +298,6 @@ func wrapKey(err error) error {
 		return nil
 	}
 	return fmt.Errorf("read %s: %w", pairtoken.Key, err)
-}
-
-// onlyEver says whether the database is known never to have had another member than this one,
-// and whether that cluster is in use.
-func (p *Poller) onlyEver(id uint64) (only, inUse bool) {
-	servedUntil := time.Now()
-	if p.stateFile.Site().FencedAsNew {
-		servedUntil = time.Time{}
-	}
-	only, inUse, err := member.OnlyEver(p.cfg.DataDir, id, servedUntil)
-	if err != nil {
-		p.log.Debug("failed to read the members from the database",
-			zap.Error(err)) // stored-members reports it
-	}
-	return only, inUse
 }
 
 // readProcess learns the version and the dangerous flags of the etcd that runs here, and how far
@@ -364,6 +350,8 @@ func (p *Poller) readProcess(ctx context.Context, n int) {
 	}
 	if ferr == nil {
 		p.learnFromFlags(f)
+		p.hasFlags = true
+		p.data.setFlags(f)
 		p.joins = f.Joins
 		p.obs.Unsafe = f.Unsafe()
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"sync"
 	"time"
 
@@ -52,6 +53,8 @@ type savedState struct {
 	ProbedAs uint64 `json:"probed_as,omitempty"`      // the member ID in that scratch register's name
 
 	Etcd *etcdsettings.Etcd `json:"etcd_settings,omitempty"` // for a start while etcd is down
+
+	ArbiterAddresses map[string][]string `json:"arbiter_addresses,omitempty"` // by host name
 }
 
 // savedClaim is a failover.Own in the state file.
@@ -83,6 +86,9 @@ type Site struct {
 
 	// FencedAsNew: the cluster that etcd has founded here is kept down, and so does not age (P23).
 	FencedAsNew bool `json:"fenced_as_new,omitempty"`
+	// Single: the store had no record for this etcd, which leads alone without a token. So it is of
+	// no pair, and its start needs no arbiter (P38).
+	Single bool `json:"single,omitempty"`
 	// Outranked is why this member must not lead alone, although its record may name it (P37).
 	Outranked Outranked `json:"outranked,omitzero"`
 	// SetAside: the rejoin that is under way has begun from an empty log (P13).
@@ -253,6 +259,25 @@ func (m *File) SetEtcdSettings(e *etcdsettings.Etcd) error {
 		}
 		return changed
 	})
+}
+
+// ArbiterAddresses are those that SetArbiterAddresses has stored last. The map is never changed.
+func (m *File) ArbiterAddresses() map[string][]string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.data.ArbiterAddresses
+}
+
+// SetArbiterAddresses stores the addresses of host names. An empty map leaves the stored one alone.
+func (m *File) SetArbiterAddresses(hosts map[string][]string) (changed bool, err error) {
+	err = m.update(func(d *savedState) bool {
+		changed = len(hosts) > 0 && !maps.EqualFunc(d.ArbiterAddresses, hosts, slices.Equal)
+		if changed {
+			d.ArbiterAddresses = hosts
+		}
+		return changed
+	})
+	return changed, err
 }
 
 // Save writes the file, whether anything has changed or not.

@@ -18,6 +18,7 @@ type agent struct {
 
 	reload int  // the kind of the reload that waits
 	wiped  bool // it has lost its memory once
+	waived bool // by twok allow-start
 	joined bool // its settings name the store that the pair moves to
 
 	s          *site
@@ -167,6 +168,7 @@ func (a *agent) tick() {
 	o.StartState = a.s.launch()
 	o.HandedOver = a.leaving.removed && !a.leaving.halted
 	o.Running = a.s.n != nil
+	a.completeStart(&o)
 	o.PeerVersion = a.peerVersion
 	o.Raft = a.raftCheck()
 	o.Unsafe = a.showsUnsafe()
@@ -207,6 +209,7 @@ func (a *agent) step(e *failover.Event) {
 		w.cover.note(before, e.Kind)
 	}
 	a.noteLostWrites(before)
+	a.syncFence()
 	a.begin(acts)
 	if w.log != nil && (before != a.st.Phase || why != a.st.Why || interesting(acts)) {
 		w.logf("%s %s %s: %s -> %s/%s %s", a.s.name, e.Kind, outcomes[e.Outcome], before, a.st.Phase, a.st.Why, describe(acts))
@@ -298,6 +301,7 @@ func (a *agent) observe() {
 	}
 	if o.SetMembers(n.state.members) {
 		a.knowsURLs = true
+		o.Lone = o.Voters.Count == 1 && !o.Learner
 		o.PeerURLsChanged = s.movedIn(n.state.members, n.id)
 		o.SetToken(n.state.token)
 	}
@@ -331,7 +335,7 @@ func (a *agent) inspectDisk() {
 		a.observeOther()
 		return
 	}
-	a.obs.Member, a.obs.Cluster = d.id, clusterID
+	a.obs.Member, a.obs.Cluster, a.obs.Lone = d.id, clusterID, a.isLone()
 	if a.s.n == nil {
 		a.obs.SetToken(d.db.token)
 	}

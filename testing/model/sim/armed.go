@@ -32,7 +32,7 @@ func (a *agent) checkAction(act *failover.Action) {
 	if act.For == failover.ToRestartRaft {
 		a.checkNoteCameFirst()
 	}
-	claim := kind == failover.Stop && st.Phase == failover.Stopping && st.Section != failover.OrderedClaim && st.Section != failover.GiveBack
+	claim := kind == failover.Stop && st.Phase == failover.Stopping && st.Section <= failover.LiveClaim
 	stops := claim || kind == failover.Restart
 	switch {
 	case claim && st.Fallback == failover.FallbackNotSaved && st.Obs.Etcd != failover.EtcdHasLeader:

@@ -117,6 +117,8 @@ type record struct {
 // disk is a data directory; one without a WAL has the ID zero. What etcd wrote and did not sync is pend: a crash keeps
 // a prefix of it, since the WAL's running CRC makes everything after a gap unreadable.
 type disk struct {
+	fence failover.Reason // etcd does not start unless it is None
+
 	id     uint64 // of the WAL's metadata
 	hist   int    // the history that the log is of: see world.histories; whose leader it was last sent by
 	hs     hardState

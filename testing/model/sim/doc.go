@@ -60,6 +60,7 @@
 //  12. At no tick may two members claim at different stores (move.go).
 //  13. Data with acknowledged writes that the survivor lacks are reported, unless an order gave them up, and no others are (losses.go).
 //  14. Of two lone leaders that reach each other, one stops soon (rival.go).
+//  15. An etcd that has led alone starts again only after its agent has read a record that allows it (start.go).
 //
 // # What is left out
 //

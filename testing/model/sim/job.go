@@ -174,6 +174,7 @@ func (a *agent) stage(j *job) bool {
 		a.appended = 0
 		return j.done()
 	case failover.Restart:
+		a.s.ledAlone = false
 		return a.restart(j)
 	case failover.RepairRaft:
 		if j.stage == 0 {
@@ -208,6 +209,7 @@ func (a *agent) readRecord(j *job) bool {
 		return j.ends(failover.Unknown, failover.None)
 	case a.store().ver == 0:
 		e.Status = failover.Absent
+		a.noteReadForStart(nil)
 	default:
 		e.Status = failover.Readable
 		e.Record, e.Version = a.served()
@@ -218,6 +220,7 @@ func (a *agent) readRecord(j *job) bool {
 			break
 		}
 		a.noteOverridden(&e.Record)
+		a.noteReadForStart(&e.Record)
 		if a.unfenced(e) {
 			break
 		}
@@ -482,5 +485,6 @@ func (a *agent) rewrite(j *job) bool {
 }
 
 func (a *agent) reread() {
+	a.s.disk.fence, a.s.ledAlone = failover.None, false // the WAL's directory was exchanged
 	a.obs = a.obs.WithNewID(a.s.disk.id, clusterID)
 }

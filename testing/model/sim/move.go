@@ -128,15 +128,17 @@ func (w *world) followToken(t failover.Token) {
 
 // repeatMove is the operator who runs the command at both members until it has worked.
 func (w *world) repeatMove() {
-	switch r := &w.relocation; {
-	case !r.begun || w.now%16 != 0:
-	case r.moved:
-		w.sites[0].a.join()
-		w.sites[1].a.join()
-		w.rebind(0)
-	default:
-		w.rebind(0)
+	r := &w.relocation
+	if !r.begun || w.now%16 != 0 {
+		return
 	}
+	for _, s := range w.sites[:2] {
+		if r.moved {
+			s.a.join()
+		}
+		s.a.allowStart()
+	}
+	w.rebind(0)
 }
 
 // orderWithoutRecord is twok arbiter claim --record-lost, which knows only this member's files.

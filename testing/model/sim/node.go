@@ -84,6 +84,7 @@ type node struct {
 	busyTo       int    // until this tick it applies nothing
 	startedAlone bool   // its committed log left it the only voter; known only after a slow start
 	started      time.Time
+	bootedAt     int
 	foreseen     foresight
 	outrun       bool // it took a leader's snapshot, and so may be suspected
 	overtaken    bool // Raft took a leader's snapshot before an older change was applied
@@ -119,10 +120,14 @@ func (s *site) boot() {
 	if s.n != nil {
 		panic("etcd runs already")
 	}
+	if d.fence != failover.None {
+		return
+	}
 	d.recover()
+	s.checkStart()
 	snap := d.snapshot()
 	w.incs++
-	n := &node{s: s, id: d.id, inc: w.incs, state: d.db, applied: snap.index, appliedT: snap.term, snapAt: snap.index}
+	n := &node{s: s, id: d.id, inc: w.incs, bootedAt: w.now, state: d.db, applied: snap.index, appliedT: snap.term, snapAt: snap.index}
 	if d.db.ci < snap.index {
 		w.violation("%s: etcd cannot start: database at %d, snapshot at %d", s.name, d.db.ci, snap.index)
 		return

@@ -36,7 +36,7 @@ var rules = []rule{
 		"37 learning 200 26:isle,0 41:term,1",
 	}},
 	{"anyone", "P14: the token through the returned member, whose apply is ahead of the survivor's", Off{TokenAnyone: true}, []string{
-		"27 learning 200 4:trap,1,30 22:cut",
+		"8 learning 200 4:trap,1,30 22:cut",
 		"8 learning 200 1:trap,1,31 23:cut",
 	}},
 	{"pair", "P5: a third voter in the tail", Off{Pair: true}, []string{
@@ -57,15 +57,15 @@ var rules = []rule{
 	}},
 	{"late-token", "P14 and A0: the token's transaction outlives a restart, and the port opens early", Off{TokenRedial: true, Port: true}, []string{
 		"114 pending 200 3:traptoken,0,19 27:cut1,0",
-		"114 pending 200 0:batch,0,60 0:traptoken,0,23 25:burst,1 32:cut",
+		"233 pending 200 0:batch,0,60 0:traptoken,0,23 25:burst,1 32:cut",
 	}},
 	{"same-term", "P8: the removal in the term that the log has already", Off{NextTerm: true}, []string{
 		"4 whole 200 10:apply,0,17 17:cut",
 		"116 fresh 200 133:cut 146:third",
 	}},
 	{"swap", "P1, A1: the register takes every swap", Off{Swap: true}, []string{
-		"57 pending 200 23:cut 29:afuse,0,26",
-		"233 whole 200 36:afuse,0,2",
+		"343 pending 200 23:cut 29:afuse,0,26",
+		"171 whole 200 36:afuse,0,2",
 	}},
 	{"keep", "P13: a loser always keeps its log", Off{KeepLog: true}, []string{
 		"1 alone 200 32:drop,3,15 37:isolate,0 193:force,0",
@@ -75,7 +75,7 @@ var rules = []rule{
 		"1 whole 200 60:rebind,0 62:join,0 90:cut",
 	}},
 	{"sync", "A2: what is synced is not durable", Off{Sync: true}, []string{
-		"1 alone 200 33:kill,0",
+		"4 alone 200 33:kill,0",
 		"3 learning 200 156:crash,1",
 	}},
 	{"force-term", "P18: a forced append uses the next term, like any other append", Off{ForceTerm: true}, []string{
@@ -88,7 +88,7 @@ var rules = []rule{
 	}},
 	{"order", "P7, P18: a member appends on an order, before its own compare-and-swap", Off{OrderSwap: true}, []string{
 		"12 joining 200 99:fuse,0,37 103:force,0 111:force,0 117:arb,0,2",
-		"182 alone 200 43:off,0 52:force,1 58:arb,1,2 58:force,0",
+		"141 alone 200 43:off,0 52:force,1 58:arb,1,2 58:force,0",
 	}},
 	{"place", "P18: a forced append is made in place, where a crash can interrupt it", Off{InPlace: true}, []string{
 		"122 whole 200 18:trap,1,18 29:burst,6 29:burst,3 30:cut 107:heal,0 127:cut 138:arb,0,1 140:force,0 153:arbup 158:afuse,0,9 180:heal,0",
@@ -127,10 +127,10 @@ var rules = []rule{
 	}},
 	{"live-give-back", "P21: a live claim is given back, and its messages arrive after that", Off{Live: LiveOff{GiveBack: true}}, []string{
 		"5 whole 200 0:live,1 40:between,1,3,8,12 40:cut 94:undud,1 100:echo,1,0",
-		"535 whole 200 0:live,0 35:between,0,3,8,24 35:pause,1,37 120:undud,0 122:echo,0,0",
+		"771 whole 200 0:live,0 35:between,0,3,8,24 35:pause,1,37 120:undud,0 122:echo,0,0",
 	}},
 	{"read-back", "P1: a claim counts without being read back", Off{ReadBack: true}, []string{
-		"1 whole 200 40:swallow,0,200 40:cut 60:afuse,0,30",
+		"12 whole 200 40:swallow,0,200 40:cut 60:afuse,0,30",
 	}},
 	{"rehearsal", "P35: a member is armed without a look at its data", Off{Rehearsal: true}, []string{
 		"6 whole 80 0:armed-trial 10:hang,0,50 10:hang,1,50 11:third 40:third-",
@@ -156,6 +156,10 @@ var rules = []rule{
 	}},
 	{"rival", "P37: two members that lead alone and reach each other both go on", Off{Rival: true}, []string{
 		"1 whole 200 20:off,1 60:arb,0,1 60:cut 60:on,1 70:force,1 110:heal,0",
+	}},
+	{"start", "P38: a lone member's etcd starts without the record", Off{Start: true}, []string{
+		"6 whole 200 20:off,1 60:off,0 60:arb,0,1 60:cut 60:on,1 70:force,1 110:on,0",
+		"1 whole 200 20:off,1 60:cut 60:on,1 70:force,1 110:hang,0,40 110:afuse,0,1",
 	}},
 	{"unsafe", "A0: etcd is restarted although it has --force-new-cluster", Off{Unsafe: true}, []string{
 		"1 whole 200 60:unsafe,0,140 80:off,1",

@@ -437,6 +437,7 @@ func (w *world) saveStart(st start, reached bool) *startState {
 	for i := range 2 {
 		s := w.sites[i]
 		s.crash(0)
+		s.disk.fence = failover.None // a schedule begins with etcds that have been running
 		p.disks[i], p.own[i], p.seen[i] = *s.disk, s.a.own, maps.Clone(s.a.seen)
 	}
 	p.reg, p.pays, p.chain, p.ref, p.nonce, p.incs = w.reg, w.payloads, w.histories[0].chain, w.refused, w.nonce, w.incs

@@ -2,6 +2,8 @@ package sim
 
 import (
 	"math/rand/v2"
+
+	"twok/internal/pair/failover"
 )
 
 // This file has --force-new-cluster in etcd's command. A start with it drops the tail of the log
@@ -9,7 +11,8 @@ import (
 
 // endEtcd ends etcd for an action, and remembers whether the core knew of the flag when it asked.
 func (a *agent) endEtcd(j *job, keep int) {
-	if a.s.n != nil {
+	// The flag changes nothing for a member that is alone already.
+	if a.s.n != nil && a.st.Section != failover.StartCheck {
 		a.endedUnsafe = j.unsafe
 	}
 	a.s.crash(keep)

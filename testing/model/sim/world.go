@@ -55,6 +55,7 @@ type Off struct {
 	BeginAnew bool // P13: a learner keeps data on which its etcd does not start
 	Exposure  bool // P33: a log from which a replay may write a stale snapshot counts as right
 	Losses    bool // P36: only a member that is alone by its log is reported
+	Start     bool // P38: a lone member's etcd starts without the record, and no fence is on the disk
 	Rival     bool // P37: a lone leader does not look whether the other member leads too
 
 	Live LiveOff
@@ -75,6 +76,7 @@ type config struct {
 }
 
 type site struct {
+	startCheck
 	joins bool // its etcd is told to join a cluster that exists
 
 	w     *world
