@@ -39,6 +39,7 @@ func planSignal(ctx context.Context, in *installation) (string, error) {
 	// state file while etcd is down.
 	in.setDefault("data-dir", etcd.DataDir)
 	in.adaptTo(etcd)
+	in.planJoinOnly(ctx, etcd)
 	if etcd.Pod {
 		if err := in.adaptToKubelet(ctx, etcd); err != nil {
 			return "", err

@@ -11,6 +11,7 @@ import (
 
 	"twok/internal/daemon/setting"
 	etcdsettings "twok/internal/etcd/settings"
+	"twok/internal/install/etcdunit"
 	"twok/internal/install/systemd"
 	"twok/internal/pair/preflight"
 	"twok/internal/ui"
@@ -74,7 +75,8 @@ type installation struct {
 	next      []string // as Result.Next
 	joinToken string   // likewise
 
-	hooksEtcd bool // etcd's own unit gets a drop-in
+	hooksEtcd bool           // etcd's own unit gets a drop-in
+	etcdEdit  *etcdunit.Edit // of etcd's own settings; nil: none
 	move      move
 	dataDir   string          // etcd's
 	cured     preflight.Trait // what the caller puts right after the check
@@ -92,6 +94,9 @@ func (svc Service) PrintInstall(ctx context.Context, o Options, out io.Writer) e
 	in := &installation{service: svc, options: o, dryRun: true}
 	if err := in.prepare(ctx); err != nil {
 		return err
+	}
+	if in.etcdEdit != nil {
+		fmt.Fprintln(out, "#", in.describeJoinOnly())
 	}
 	return in.Print(out)
 }
@@ -165,6 +170,7 @@ func (p *Prepared) Apply(ctx context.Context) (_ Result, err error) {
 	if err != nil {
 		return Result{}, ui.Hint(err, "fix the cause, and run the same command again")
 	}
+	in.applyJoinOnly(ctx)
 	state, err := in.wait(ctx)
 	if err != nil {
 		return Result{}, err

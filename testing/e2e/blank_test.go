@@ -111,7 +111,7 @@ func TestBlankDiskInSignalMode(t *testing.T) {
 // acknowledged. The agents stop it; a person decides.
 func TestSurvivorsDiskReplaced(t *testing.T) {
 	long(t)
-	p := start(t, "3.6", external)
+	p := start(t, "3.6", external, servesOnLoss)
 	p.CutLink()
 	p.confirmed()
 	survivor := p.record().Survivor.Name // on a busy machine the follower may win

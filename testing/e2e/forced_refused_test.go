@@ -20,7 +20,7 @@ func TestForcedLearner(t *testing.T) {
 		p := forcing(t, minor)
 		survivor, loser := p.aloneByCut()
 		p.restart(loser, "agent/promote/before=error")
-		p.role(loser, "lost")
+		p.role(loser, "fenced")
 		p.HealLink()
 		p.role(loser, "promoting")
 		there := p.ledger(survivor)

@@ -74,7 +74,7 @@ func TestFlagsNameOneMember(t *testing.T) {
 }
 
 // A disk is restored to the time when its member was alone. In supervise mode its etcd never starts
-// on those data. The true survivor starts although the arbiter is away.
+// on those data.
 func TestDataCheckedBeforeEtcdStarts(t *testing.T) {
 	long(t)
 	p := start(t, "3.7")
@@ -86,10 +86,8 @@ func TestDataCheckedBeforeEtcdStarts(t *testing.T) {
 	p.Must(s.Kill())
 	restore := p.saved(survivor)
 
-	p.Must(p.KillArbiter())
 	p.Must(s.Start())
-	p.WaitForWrite("the survivor starts without the arbiter")
-	p.Must(p.StartArbiter(p.WaitContext()))
+	p.WaitForWrite("the survivor starts")
 	p.Must(other.Start())
 	p.wholeAndAudited()
 

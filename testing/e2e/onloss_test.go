@@ -10,16 +10,17 @@ import (
 	"twok/testing/lab"
 )
 
-// With --on-loss stop a default client that has both addresses leaves the loser: its watches go on,
+// servesOnLoss is for a test that needs the etcd of a lost member to run.
+func servesOnLoss(c *lab.Config) { c.AgentFlags = append(c.AgentFlags, "--on-loss", "serve") }
+
+// By default, a client that has both addresses leaves the loser: its watches go on,
 // its writes succeed, and the loser answers no read.
 func TestStopOnLoss(t *testing.T) {
 	long(t)
 	for minor, mode := range map[string]lab.Mode{"3.5": lab.External, "3.7": lab.Supervise} {
 		t.Run(minor, func(t *testing.T) {
 			t.Parallel()
-			p := start(t, minor, func(c *lab.Config) {
-				c.Mode, c.AgentFlags = mode, append(c.AgentFlags, "--on-loss", "stop")
-			})
+			p := start(t, minor, func(c *lab.Config) { c.Mode = mode })
 			var watches []clientv3.WatchChan
 			var clients []*clientv3.Client
 			for range 6 { // each client picks a member for its watch

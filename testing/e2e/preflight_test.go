@@ -260,7 +260,7 @@ func TestCheckAlone(t *testing.T) {
 	// claim, and not the port that the agent of this member has.
 	p.Must(p.Site("a").Kill())
 	p.Must(p.Site("b").Start())
-	p.role("b", "lost")
+	p.reason("b", "survivor-silent")
 	p.refuses("b", map[string]string{"etcd-answers": "member list"})
 	p.Must(p.Site("a").Start())
 	p.wholeAndAudited()

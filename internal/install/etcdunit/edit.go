@@ -33,7 +33,7 @@ type Edit struct {
 	paths []string // of the texts that are new, in the order of the changes
 }
 
-const dropInText = `# Written by twok pair. You may edit this file.
+const dropInText = `# Written by twok. You may edit this file.
 [Unit]
 # etcd listens on an address that the machine must have first.
 Wants=network-online.target
