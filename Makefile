@@ -236,7 +236,7 @@ bench-endpoints: ## the same faults on stock Kubernetes and with twok endpoints,
 test-pods: bin/twok ## gate: one failover of the shipped manifests, in pods on two nodes; as root
 	@TWOK_KUBERNETES=failover go test -count=1 -timeout 20m -v ./testing/kubernetes/stand
 
-test-upgrade: ## a pair under each released program is upgraded, and fails over with mixed agents
+test-upgrade: ## a pair under the released program is upgraded, and fails over with mixed agents
 	@TWOK_UPGRADE=1 go test -count=1 -timeout 30m ./testing/repo/compat -run Upgrade
 
 test-full: ## every test on every version of etcd and on every store

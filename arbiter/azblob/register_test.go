@@ -161,6 +161,12 @@ func TestAdviceOnRedundancy(t *testing.T) {
 				}
 			})
 			got, err := r.Advice(t.Context())
+			if sku == "broken" { // a failure that may pass does not condemn the account
+				if arbiter.Class(err) != arbiter.ErrUnavailable || strings.Contains(err.Error(), "SECRET") {
+					t.Errorf("%v, %v", got, err)
+				}
+				continue
+			}
 			if err != nil || (len(got) == 0) != (words == "") ||
 				len(got) > 0 && (!got[0].Unsafe || !strings.Contains(got[0].What, words) || strings.Contains(got[0].What, "SECRET")) {
 				t.Errorf("%q: %v, %v", sku, got, err)

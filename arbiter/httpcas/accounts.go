@@ -18,7 +18,11 @@ func readAccounts(files [3]string) (all []account, err error) {
 	everything := []string{"*"}
 	parsers := [3]func(line string) (account, error){
 		func(line string) (account, error) { return parseUser(line, everything) },
-		func(line string) (account, error) { return newAccount(Bearer(line), everything), nil },
+		func(line string) (account, error) {
+			a := newAccount(Bearer(line), everything)
+			a.delegates = true
+			return a, nil
+		},
 		parseLimited,
 	}
 	for i, file := range files {
@@ -81,7 +85,7 @@ func parseLimited(line string) (account, error) {
 func newAccount(header string, names []string) account {
 	who, secret := credentials(header)
 	sum := func(secret string) [sha256.Size]byte { return sha256.Sum256([]byte(who + secret)) }
-	return account{sum(secret), sum(bare(secret)), names}
+	return account{sum: sum(secret), bare: sum(bare(secret)), names: names}
 }
 
 // credentials splits an Authorization header into the secret and all that comes before it, without

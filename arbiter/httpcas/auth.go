@@ -48,6 +48,8 @@ type account struct {
 	sum   [sha256.Size]byte // of the Authorization header
 	bare  [sha256.Size]byte // of that header without what people paste around a secret
 	names []string
+	// delegates says that tokens may be derived from it: see ScopedToken.
+	delegates bool
 }
 
 // NewAccounts reads the files; "" means no such file. No account at all is an error.
@@ -100,11 +102,13 @@ func (a *Accounts) check(r *http.Request, key string) error {
 		return err
 	}
 	asker := newAccount(r.Header.Get("Authorization"), nil)
+	_, secret := credentials(r.Header.Get("Authorization"))
 	var known, nearly, may bool
 	for _, other := range allowed {
 		same := subtle.ConstantTimeCompare(asker.sum[:], other.sum[:]) == 1
-		known = known || same
-		may = may || same && other.allows(key)
+		derived := other.issued(secret)
+		known = known || same || derived
+		may = may || same && other.allows(key) || derived && MayAllow(secret, key)
 		nearly = subtle.ConstantTimeCompare(asker.bare[:], other.bare[:]) == 1 || nearly
 	}
 	switch {

@@ -2,9 +2,6 @@ package httpcas
 
 import (
 	"fmt"
-	"io"
-	"math/rand"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -35,123 +32,24 @@ func webFixture(s *lab.WebServer, key string) arbitertest.Fixture {
 	}
 }
 
-// The whole suite on a real lighttpd with the shipped configuration.
-func TestConformanceOfLighttpd(t *testing.T) {
-	s := lab.StartLighttpd(t, nil, nil)
-	n := 0
-	open := func() (arbitertest.Fixture, error) {
-		n++
-		return webFixture(s, fmt.Sprintf("suite-%d", n)), nil
+// lighttpd keeps the contract nearly always, so it is recognized by its name.
+func TestLighttpdIsUnsafe(t *testing.T) {
+	r, err := webFixture(lab.StartLighttpd(t, nil, nil), "pair").Open()
+	if err != nil {
+		t.Fatal(err)
 	}
-	for _, c := range arbitertest.Cases() {
-		t.Run(c.Name, func(t *testing.T) {
-			err := c.Run(open)
-			for i := 0; err != nil && i < lab.LighttpdCollisions; i++ {
-				t.Logf("repeated, because two ETags may have collided: %v", err)
-				err = c.Run(open)
-			}
-			if err != nil {
-				t.Fatalf("%s: %v", c.Asserts, err)
-			}
-		})
-	}
-}
-
-// lighttpd killed under a storm of writers loses no acknowledged swap, and applies nothing that was
-// refused; a swap in flight is unknown. (What a power cut undoes is another matter: it does not
-// fsync.) After a collision of ETags, the storm starts again with an empty value.
-func TestLighttpdKilledUnderStorm(t *testing.T) {
-	s := lab.StartLighttpd(t, nil, nil)
-	client := func() arbiter.Register {
-		r, err := webFixture(s, "pair").Open()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return r
-	}
-	var clients []arbiter.Register
-	for range 6 {
-		clients = append(clients, client())
-	}
-	check := client()
-	var storm arbitertest.Storm
-	round := 0
-	collisions := 0
-	for ; round < 5 || storm.Doubt() == 0; round++ { // until a swap was in flight at a kill
-		err := storm.RunAndKill(lab.Context(t), clients, 40+rand.Intn(80), s.Kill)
-		hasTwoWinners := err != nil && strings.Contains(err.Error(), "was acknowledged to")
-		if hasTwoWinners && collisions < lab.LighttpdCollisions {
-			t.Logf("round %d, taken as a collision of ETags: %v", round, err)
-			collisions++
-			storm = arbitertest.Storm{}
-			err = webFixture(s, "pair").Put(nil)
-		}
-		if err != nil {
-			t.Fatalf("round %d: %v", round, err)
-		}
-		if err := s.Start(lab.Context(t)); err != nil {
-			t.Fatal(err)
-		}
-		value, _, err := check.Read(t.Context())
-		if err == nil {
-			err = storm.Check(value)
-		}
-		if err != nil {
-			t.Fatalf("round %d: %v", round, err)
-		}
-	}
-	t.Logf("%d acknowledged swaps, %d unknown, %d kills", storm.Acked(), storm.Doubt(), round)
-}
-
-// What the shipped configuration adds to a store: TLS, an account, nothing is deleted
-// and nothing is written without a condition.
-func TestLighttpdAsShipped(t *testing.T) {
-	cert := lab.NewCA("lighttpd")
-	s := lab.StartLighttpd(t, &cert, nil)
-	url := "https://" + s.Addr + "/pair"
-	secure := cert.Client()
-	with := func(password string) *Register {
-		r, err := New(Config{URL: url, TLS: secure, Authorization: func() (string, error) { return Basic("twok", password), nil }})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return r
-	}
-	r := with("right")
 	if err := r.CompareAndSwap(t.Context(), arbiter.Absent, []byte("one")); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := with("wrong").Read(t.Context()); arbiter.Class(err) != arbiter.ErrForbidden {
-		t.Errorf("a wrong password: %v", err)
+	if _, _, err := r.Read(t.Context()); err != nil {
+		t.Fatal(err)
 	}
-	client := &http.Client{Transport: &http.Transport{TLSClientConfig: secure, DisableKeepAlives: true}}
-	for _, method := range []string{http.MethodPut, http.MethodDelete, "MOVE", "COPY", "PROPPATCH", "MKCOL", "LOCK", http.MethodPost} {
-		var body io.Reader
-		if method == http.MethodPut {
-			body = strings.NewReader("two")
-		}
-		req, err := http.NewRequestWithContext(t.Context(), method, url, body)
-		if err != nil {
-			t.Fatal(err)
-		}
-		req.SetBasicAuth("twok", "right")
-		req.Header.Set("Destination", url+"2")
-		resp, err := client.Do(req)
-		if err != nil {
-			t.Fatal(err)
-		}
-		resp.Body.Close()
-		if resp.StatusCode != http.StatusForbidden {
-			t.Errorf("%s without a condition: %s", method, resp.Status)
-		}
-	}
-	if got, _, err := r.Read(t.Context()); err != nil || string(got) != "one" {
-		t.Errorf("after all that: %q, %v", got, err)
+	if advice, err := r.(arbiter.Adviser).Advice(t.Context()); err != nil || len(advice) != 1 || !advice[0].Unsafe {
+		t.Errorf("%+v, %v", advice, err)
 	}
 }
 
-// Without a type for every name lighttpd sends no ETag: the register says so, and
-// what to set.
+// Without a type for every name lighttpd sends no ETag: the register says so.
 func TestLighttpdWithoutETags(t *testing.T) {
 	s := lab.StartLighttpd(t, nil, func(config string) string {
 		return strings.Replace(config, "mimetype.assign = ", "# mimetype.assign = ", 1)
@@ -165,7 +63,7 @@ func TestLighttpdWithoutETags(t *testing.T) {
 	}
 	_, v, err := r.Read(t.Context())
 	if arbiter.Class(err) != arbiter.ErrMisconfigured || v.Exists() ||
-		!strings.Contains(err.Error(), "0 ETags; the store must send one strong ETag (for lighttpd: set mimetype.assign and etag.use-*)") {
+		!strings.Contains(err.Error(), "0 ETags; the store must send one strong ETag") {
 		t.Errorf("%+v, %v", v, err)
 	}
 }

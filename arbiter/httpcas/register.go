@@ -62,6 +62,8 @@ type Register struct {
 	sender  arbiter.Sender
 	proxy   connect.Proxy
 	hint    string // Config.UnreachableHint
+
+	lastRead atomic.Pointer[http.Header] // of the last value that was read
 }
 
 var _ arbiter.Register = (*Register)(nil)
@@ -222,7 +224,16 @@ func (r *Register) Read(ctx context.Context) ([]byte, arbiter.Version, error) {
 		return fail(arbiter.ErrMisconfigured, "the value has more than %d bytes; it is not a record",
 			MaxValue)
 	}
+	r.lastRead.Store(&a.header)
 	return a.body, arbiter.At(a.header.Get("ETag")), nil
+}
+
+// Advice implements arbiter.Adviser. It sends nothing.
+func (r *Register) Advice(context.Context) ([]arbiter.Advice, error) {
+	if header := r.lastRead.Load(); header != nil {
+		return arbiter.AdviceOfServer(*header), nil
+	}
+	return nil, nil
 }
 
 // CompareAndSwap implements arbiter.Register.
@@ -358,8 +369,7 @@ func (a answer) trustworthy() error {
 	}
 	tags := a.header.Values("ETag")
 	if len(tags) != 1 {
-		return fmt.Errorf("the reply has %d ETags; the store must send one strong ETag "+
-			"(for lighttpd: set mimetype.assign and etag.use-*)", len(tags))
+		return fmt.Errorf("the reply has %d ETags; the store must send one strong ETag", len(tags))
 	}
 	if err := arbiter.StrongETag(tags[0]); err != nil {
 		return fmt.Errorf("ETag %.80s: %w; compare-and-swap needs a strong one", tags[0], err)

@@ -17,6 +17,7 @@ func (r *Register) Advice(context.Context) (advice []arbiter.Advice, _ error) {
 	if last := r.lastRead.Load(); last != nil {
 		header = *last
 	}
+	advice = arbiter.AdviceOfServer(header)
 	if r.isTigris(header) {
 		advice = append(advice, arbiter.Advice{Unsafe: true,
 			What: "the store is Tigris, whose Global (default) and Dual-region buckets can let both " +

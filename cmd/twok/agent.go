@@ -93,6 +93,8 @@ func agentSettings(c *agent.Config) setting.Set {
 			Default("etcd's own").AtStart(),
 		setting.Text(&c.ArbiterName, "arbiter", "the arbiter's `URL`").
 			Normalize(stores.Normalize).Required(),
+		setting.Bool(&c.Insecure, "insecure",
+			"send the arbiter's password or token without TLS, also beyond loopback").AtStart(),
 	}, c.Given.Settings(
 		"client URL of the local etcd; by default, the address that etcd listens on",
 		"peer URL of the local etcd; by default, the address that etcd listens on",

@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -17,6 +19,7 @@ import (
 	"twok/internal/pair/readback"
 	"twok/internal/pair/stores"
 	pairtoken "twok/internal/pair/token"
+	"twok/internal/redact"
 	"twok/internal/ui"
 )
 
@@ -50,8 +53,10 @@ or that a pair has used. If one member is alone during the move, the other one r
 empty log. Agents that already use this --arbiter adopt the record automatically. An agent with
 another URL reports record-elsewhere, and the pair is unprotected until you change its --arbiter.
 
-With --old-arbiter, the record that the pair leaves is retired, so that no claim can be forced by
-it. If that fails, the command only warns: run it again. A retired record's key can be reused.
+After a move, the command retires the record that the pair has left, so that no claim can be forced
+by it. That is the installed agent's, or the one in --old-arbiter. The command watches it for 90 s
+first, and leaves it alone if it is written, as it is when these members are copies of a running
+pair. If the record is not retired, the command only warns. A retired record's key can be reused.
 
 Exit codes:
 0      the pair is bound to the record, or already was
@@ -68,6 +73,7 @@ type initOptions struct {
 	memberOptions
 	rebind     bool
 	yes        bool
+	keepOld    bool
 	oldArbiter string
 }
 
@@ -78,8 +84,9 @@ func (o *initOptions) settings() setting.Set {
 		setting.Bool(&o.yes, "yes",
 			"with --rebind: replace an invalid value even if it may not be this pair's record").Typed(),
 		setting.Text(&o.oldArbiter, "old-arbiter",
-			"`URL` of the record that the pair leaves, if it can still be read: it is retired").
+			"`URL` of the record that the pair leaves, if it is not the installed agent's").
 			Normalize(stores.Normalize),
+		setting.Bool(&o.keepOld, "keep-old", "with --rebind: do not retire the old record").Typed(),
 		timeoutSetting(&o.timeout, "give up after this `TIME`"),
 		setting.Bool(&o.json, "json", "print one JSON object"),
 		o.settingsFileSetting(),
@@ -130,28 +137,66 @@ func (o *initOptions) run(c *cli.Context) error {
 	if err != nil {
 		return initError(err)
 	}
-	switch {
-	case res.RetireErr != nil:
-		fmt.Fprintf(c.App.ErrWriter, "warning: the old record is not retired: %s\n"+
-			"run this command again when its store responds, and until then force no claim there\n",
-			ui.OneLine(res.RetireErr.Error()))
-	case res.Retired && !o.json:
-		fmt.Fprintln(c.App.Writer, "the old record is retired")
-	}
 	if o.json {
-		return ui.PrintJSON(c.App.Writer, res)
+		return ui.PrintJSON(c.App.Writer, struct {
+			bind.Result
+			Retired bool `json:"old_retired"`
+		}{res, o.retireOld(c, config, res)})
 	}
+	if err := o.showBinding(c, res); err != nil || !o.retireOld(c, config, res) {
+		return err
+	}
+	_, err = fmt.Fprintln(c.App.Writer, "the old record is retired")
+	return err
+}
+
+// retireOld only warns of a failure, because the move is complete.
+func (o *initOptions) retireOld(c *cli.Context, config bind.Options, res bind.Result) bool {
+	t := o.target()
+	t.OldArbiter = cmp.Or(t.OldArbiter, t.InstalledArbiter())
+	if !o.rebind || o.keepOld || t.OldArbiter == "" || t.OldArbiter == o.arbiter {
+		return false
+	}
+	announce := sync.OnceFunc(func() {
+		fmt.Fprintf(c.App.ErrWriter, "watching the old record for %v before it is retired; "+
+			"meanwhile, give the agents the new arbiter\n", retireAfter)
+	})
+	r := bind.Retirement{Former: config.Old, Present: config.Register, PresentID: res.RecordID,
+		Quiet: retireAfter, OnWatch: func(time.Duration) { announce() }}
+	ctx, cancel := context.WithTimeout(c.Context, retireAfter+o.timeout)
+	defer cancel()
+	var err error
+	if r.Former == nil {
+		r.Former, err = t.OpenOldArbiter()
+	}
+	retired := false
+	if err == nil {
+		retired, err = r.Do(ctx)
+	}
+	if err == nil {
+		return retired
+	}
+	remedy := "run this command again when its store responds, with --old-arbiter " +
+		ui.ShellWord(redact.URLs(t.OldArbiter)) + ", and until then force no claim there"
+	if errors.Is(err, bind.ErrInUse) {
+		remedy = "that is as it should be if these members are copies of a running pair; otherwise " +
+			"the other member has gone on by that record: docs/tasks/split-brain.md"
+	}
+	fmt.Fprintf(c.App.ErrWriter, "warning: the old record is not retired: %s\n%s\n",
+		ui.OneLine(err.Error()), remedy)
+	return false
+}
+
+// retireAfter is a variable for the tests.
+var retireAfter = bind.QuietTime
+
+func (o *initOptions) showBinding(c *cli.Context, res bind.Result) (err error) {
 	what := "the pair"
 	if res.Alone {
 		what = "the survivor " + res.Member
 	}
 	if !res.Token {
-		unchanged := "; nothing was changed"
-		if res.Retired {
-			unchanged = ""
-		}
-		_, err = fmt.Fprintf(c.App.Writer, "%s is bound to the record %s already%s\n",
-			what, res.RecordID, unchanged)
+		_, err = fmt.Fprintf(c.App.Writer, "%s is bound to the record %s already\n", what, res.RecordID)
 		return err
 	}
 	_, err = fmt.Fprintf(c.App.Writer, "%s is bound to the record %s, from generation %d on\n",
@@ -186,7 +231,7 @@ func initError(err error) error {
 	}{
 		{readback.ErrNotShown, exitUnknown, readback.Remedy + "; the pair's token was not written"},
 		{bind.ErrBound, exitBound, "check the name at the end of the arbiter URL; only to move the " +
-			"pair to another record, pass --rebind, and --old-arbiter URL if the old record can be read"},
+			"pair to another record, pass --rebind"},
 		{bind.ErrUnusable, exitBound,
 			"pass --rebind to replace it with a new record; the old one is saved to a file"},
 		{bind.ErrUnrecognized, exitTaken,

@@ -282,3 +282,5 @@ func TestInitOfALoneMember(t *testing.T) {
 	b.Must(err)
 	b.refuses("one without a token", exitNotAPair, "has no token", "alone", lone, "--rebind")
 }
+
+func init() { retireAfter = 0 }

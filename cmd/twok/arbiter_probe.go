@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -34,10 +33,9 @@ the same probe at startup, and does not claim until the probe has passed once.
 If an S3 store rejects every quoted If-Match value but passes with unquoted ones, the probe notes
 this in the object RECORD.probe.if_match. Agents and commands then omit the quotes.
 
-Passing does not prove that a store is safe. A store that is replicated asynchronously or
-restored from a backup passes, but is unsafe (docs/design/protocol.md, A1). The same is true of a
-store that does not sync its writes, because the probe cannot test durability
-(docs/arbiters/README.md#durability).
+A store that twok recognizes as possibly unsafe fails, unless its URL has the parameter
+consistent=true (docs/arbiters/README.md#unsafe-stores). Passing does not prove that a store is
+safe: the probe cannot test replication or durability (docs/design/protocol.md, A1).
 
 Exit codes:
 0   the tests passed; there may be warnings
@@ -46,7 +44,7 @@ Exit codes:
 21  unavailable: the store is unreachable or is not serving requests
 22  misconfigured: the URL does not point to a usable store
 23  unknown: the store could not be tested
-25  untrusted: the store's compare-and-swap is not atomic; see the output for details`,
+25  untrusted: the store can lose a claim; see the output for details`,
 	})
 }
 
@@ -108,7 +106,7 @@ func (o *probeOptions) run(c *cli.Context) error {
 	rep, err := probe.Run(c.Context, probe.Config{
 		Open:    func() (arbiter.Register, error) { return stores.OpenFlag(url, nil) },
 		Clients: o.clients, Rounds: o.rounds, Timeout: o.timeout,
-		ClaimAfter: o.claimAfter, RunID: arbiter.NewNonce(),
+		ClaimAfter: o.claimAfter, Consistent: stores.IsVouchedFor(raw), RunID: arbiter.NewNonce(),
 	})
 	if err != nil {
 		if errors.Is(err, probe.ErrBusy) {
@@ -132,9 +130,6 @@ func (o *probeOptions) run(c *cli.Context) error {
 func showProbe(out io.Writer, url string, rep probe.Report) error {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	result := "no problems found with this store"
-	if slices.ContainsFunc(rep.Advice, func(a arbiter.Advice) bool { return a.Unsafe }) {
-		result = "the tests passed, but this store may be unsafe: see the warnings"
-	}
 	if rep.Problem != nil {
 		result = "do not use this store: " + rep.Problem.String()
 	}

@@ -37,15 +37,10 @@ func newServeCommand(o *serveOptions) *cli.Command {
 fails independently of both members. On SIGTERM or SIGINT, it completes in-flight requests and
 exits.
 
-Without --client-ca, --users-file, --tokens-file or --access-file, anyone who can reach the
-address can write, so listen only on loopback in that case. Certificates, CAs and accounts are
+Beyond loopback, the server needs TLS, and --client-ca, --users-file, --tokens-file or
+--access-file. Without them it starts only with --insecure. Certificates, CAs and accounts are
 reloaded when their files change. Agents read their credentials from TWOK_ARBITER_*; see
 "twok arbiter --help".
-
-If neither a flag nor its environment variable has a value, the matching legacy variable is used,
-with a warning: TWOK_LISTEN, TWOK_DIR, TWOK_CERT, TWOK_KEY, TWOK_CLIENT_CA, TWOK_USERS_FILE,
-TWOK_TOKENS_FILE or TWOK_JSON. The server does not start if TWOK_CLIENT_CA might be meant for an
-agent.
 
 Exit codes:
 0   stopped by a signal
@@ -59,7 +54,7 @@ type serveOptions struct {
 	listen, dir                       string
 	cert, key, clientCA               string
 	usersFile, tokensFile, accessFile string
-	json                              bool
+	insecure, json                    bool
 }
 
 func (o *serveOptions) settings() setting.Set {
@@ -76,6 +71,8 @@ func (o *serveOptions) settings() setting.Set {
 			"require a bearer token from this `FILE`, one per line"),
 		setting.Text(&o.accessFile, "access-file", "`FILE` of accounts limited to specific records, "+
 			"with lines 'NAME,… token TOKEN' and 'NAME,… user USER:PASSWORD'"),
+		setting.Bool(&o.insecure, "insecure",
+			"beyond loopback, allow anonymous clients, and secrets over plain HTTP"),
 		setting.Bool(&o.json, "json",
 			"print one JSON object {url, listen, dir, pid, leftovers, damaged} when ready"),
 	}
@@ -95,6 +92,9 @@ func (o *serveOptions) run(c *cli.Context) error {
 				"--users-file has one USER:PASSWORD per line, --tokens-file one token per line, "+
 					"--access-file lines such as: my-pair token TOKEN")
 		}
+	}
+	if err := o.refuseOpenAccess(accounts == nil && o.clientCA == ""); err != nil {
+		return err
 	}
 	dir, err := filepath.Abs(o.dir)
 	if err != nil {
@@ -123,11 +123,6 @@ func (o *serveOptions) run(c *cli.Context) error {
 		scheme = "https"
 		l = tls.NewListener(l, tlsConfig)
 	}
-	anonymous := accounts == nil && o.clientCA == ""
-	if t, ok := l.Addr().(*net.TCPAddr); ok && !t.IP.IsLoopback() && anonymous {
-		fmt.Fprintln(c.App.ErrWriter, "twok: warning: anyone who can reach this address can write "+
-			"every record: see --client-ca, --users-file and --tokens-file")
-	}
 	if err := o.announce(c, dir, scheme, l.Addr(), s); err != nil {
 		return errors.Join(err, l.Close(), s.Close())
 	}
@@ -137,6 +132,23 @@ func (o *serveOptions) run(c *cli.Context) error {
 		return nil
 	}
 	return err
+}
+
+// refuseOpenAccess comes before the listener, so that the port is never open.
+func (o *serveOptions) refuseOpenAccess(anonymous bool) error {
+	addr, err := net.ResolveTCPAddr("tcp", o.listen)
+	switch {
+	case err != nil, addr.IP.IsLoopback(), o.insecure: // the listener reports a bad address
+	case anonymous:
+		return ui.Hint(ui.UsageError("anyone who can reach %s could write every record", o.listen),
+			"use `twok service install arbiter`, or pass --cert and --key with --tokens-file or "+
+				"--client-ca; on a trusted network, pass --insecure (TWOK_SERVE_INSECURE=true)")
+	case o.cert == "":
+		return ui.Hint(ui.UsageError("secrets would reach %s over plain HTTP", o.listen),
+			"pass --cert and --key; on a trusted network, or behind a proxy that terminates TLS, "+
+				"pass --insecure (TWOK_SERVE_INSECURE=true)")
+	}
+	return nil
 }
 
 // announce prints the URL to use, once the listener accepts.

@@ -116,6 +116,9 @@ func (o *kubeadmInstallOptions) settings() (own setting.Set) {
 			"also route pods to the API server in their zone; restarts each API server once").Typed(),
 		setting.Bool(&o.NoEndpoints, "no-endpoints",
 			"undo --endpoints; restarts this node's API server once").Typed(),
+		setting.Parsed(&o.HealthHost, "health-address", "IP `ADDRESS` of the services' health ports, "+
+			"which have no authentication; 0.0.0.0 lets Prometheus reach them", parseIP, strings.Clone).
+			Default("unchanged, or 127.0.0.1").Typed(),
 		setting.Text(&o.Witness, "witness", "`NAME` of the control-plane node at the third site, "+
 			"which is the last choice as etcd leader and the first to adopt zones"),
 	}, o.Watcher, o.kubeadmOutput.settings(&o.Wait))
@@ -157,6 +160,13 @@ func parseEndpoint(text string) (string, error) {
 	}
 	host, err = parseOwnHost(host)
 	return net.JoinHostPort(host, port), err
+}
+
+func parseIP(text string) (string, error) {
+	if net.ParseIP(text) == nil {
+		return "", errors.New("expected an IP address, without a port")
+	}
+	return text, nil
 }
 
 func parseCertSAN(text string) (string, error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strconv"
@@ -38,9 +39,13 @@ func lostWritesCommand() *cli.Command {
 		Usage: "list the writes that a forced claim discarded, from the set-aside directory",
 		Description: `After a forced claim, the overridden survivor's entire member directory is set aside
 as member.set-aside-…. This command lists the writes in it that the other history lacks: keys,
-revisions, old and new values, and leases. It changes nothing in the directory or at the
-endpoints. If the log contains writes that are not in the database yet, the command works on a
-copy of the database in $TMPDIR, and deletes the copy on exit. See docs/tasks/lost-writes.md.
+revisions and leases. It changes nothing in the directory or at the endpoints. If the log contains
+writes that are not in the database yet, the command works on a copy of the database in $TMPDIR,
+and deletes the copy on exit. See docs/tasks/lost-writes.md.
+
+Values may be secrets, so only --show-values and --script print them. If that output goes to a
+file, the command sets the file's mode to 0600. The script replays a transaction whole or not at
+all, and leaves out keys that have a lease, such as locks.
 
 A directory is also set aside if the store loses a claim. The agent then reports that writes may
 be lost until you run this command with --acknowledge.
@@ -72,11 +77,12 @@ Exit codes:
 
 type lostWritesOptions struct {
 	memberOptions
-	dataDir            string
-	fork, against      string
-	script             bool
-	acknowledge        bool
-	overwriteConflicts bool
+	dataDir       string
+	fork, against string
+	script        bool
+	acknowledge   bool
+	showValues    bool
+	replay        lostwrites.Replay
 }
 
 func (o *lostWritesOptions) settings() setting.Set {
@@ -92,9 +98,12 @@ func (o *lostWritesOptions) settings() setting.Set {
 		setting.Bool(&o.json, "json", "print one JSON object"),
 		setting.Bool(&o.script, "script",
 			"print a script of etcdctl transactions that restores the keys, to review and run"),
-		setting.Bool(&o.overwriteConflicts, "overwrite-conflicts",
+		setting.Bool(&o.replay.Conflicts, "overwrite-conflicts",
 			"let the script also write superseded keys and, if the lowest fork is known, keys that may "+
 				"predate the fork"),
+		setting.Bool(&o.replay.Leased, "replay-leased",
+			"let the script also write and delete keys that have a lease").Typed(),
+		setting.Bool(&o.showValues, "show-values", "print the values, which may be secrets").Typed(),
 		setting.Bool(&o.acknowledge, "acknowledge",
 			"clear the agent's report that writes may be lost, instead of listing them").Typed(),
 		o.settingsFileSetting(),
@@ -116,11 +125,14 @@ func (o *lostWritesOptions) run(c *cli.Context) error {
 	if o.json && o.script {
 		return ui.UsageError("--json and --script are mutually exclusive")
 	}
-	if o.overwriteConflicts && !o.script {
-		return ui.UsageError("--overwrite-conflicts requires --script")
+	if o.replay != (lostwrites.Replay{}) && !o.script {
+		return ui.UsageError("--overwrite-conflicts and --replay-leased require --script")
 	}
 	if o.acknowledge {
 		return o.endReport(c)
+	}
+	if err := o.guardValues(c.App.Writer); err != nil {
+		return err
 	}
 	ctx, cancel := context.WithTimeout(c.Context, o.timeout)
 	defer cancel()
@@ -133,6 +145,7 @@ func (o *lostWritesOptions) run(c *cli.Context) error {
 		return lostWritesError(err)
 	}
 	defer l.Close()
+	l.ShowValues = o.showValues
 	if len(o.members.URLs) > 0 {
 		if err := o.compare(ctx, c, l); err != nil {
 			return err
@@ -142,9 +155,29 @@ func (o *lostWritesOptions) run(c *cli.Context) error {
 	case o.json:
 		return l.WriteJSON(c.App.Writer)
 	case o.script:
-		return l.Script(c.App.Writer, o.overwriteConflicts)
+		return l.Script(c.App.Writer, o.replay)
 	}
 	return l.WriteTable(c.App.Writer)
+}
+
+// guardValues keeps an output that has values from other people. The shell has created the file.
+func (o *lostWritesOptions) guardValues(out io.Writer) error {
+	file, isFile := out.(*os.File)
+	if !isFile || !o.script && !o.showValues {
+		return nil
+	}
+	if ui.IsTerminal(file) && !o.showValues {
+		return ui.Hint(ui.UsageError("the script contains values, which may be secrets"),
+			"append `> replay.sh`, or pass --show-values")
+	}
+	info, err := file.Stat()
+	if err == nil && info.Mode().IsRegular() {
+		err = file.Chmod(0o600)
+	}
+	if err != nil {
+		return ui.Hint(fmt.Errorf("make the output private: %w", err), "write it to a file of your own")
+	}
+	return nil
 }
 
 func (o *lostWritesOptions) endReport(c *cli.Context) error {

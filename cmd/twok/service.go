@@ -122,14 +122,18 @@ func arbiterService() serviceKind {
 		example: "--host arbiter.example",
 		about: `
 Unless you provide your own, the command generates a CA, a certificate and a bearer token, and
-prints a join token for the two members. For a new --host, it issues a new certificate from the same
-CA, so the members need no change. Run the command again to renew the certificate and the CA,
-within 90 days of their expiry or after it.
+prints a join token for the two members. It opens only the record my-pair, and the names that begin
+with "my-pair.". Later runs print a join token only with --join-token-for.
+
+For a new --host, the command issues a new certificate from the same CA, so the members need no
+change. Run it again to renew the certificate and the CA, within 90 days of their expiry or after.
 `,
 		declare: func(o *installOptions) {
 			o.notStored = append(o.notStored, setting.StrictList(&o.Hosts, "host",
 				"`NAME` or IP address by which the members reach this machine; may be repeated").
-				Default("this machine's name"))
+				Default("this machine's name"),
+				setting.Text(&o.JoinTokenFor, "join-token-for",
+					"print the join token of the pair whose record has this `NAME`").Typed())
 		},
 	}
 }

@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"net/url"
 	"path"
+	"strings"
 
+	"twok/arbiter/httpcas"
 	"twok/internal/certfile"
 	"twok/internal/daemon/setting"
 	"twok/internal/install/authority"
@@ -37,12 +39,16 @@ func (in *installation) join(ctx context.Context) error {
 		return err
 	}
 	// A stored URL has the pair's own name, or another way to the same server.
-	server, name := path.Split(token.url)
-	in.setDefault("arbiter", server+cmp.Or(in.options.RecordName, name))
+	in.setDefault("arbiter", token.url+in.options.RecordSuffix)
 	record, err := url.Parse(in.get("arbiter"))
 	if err != nil || record.Scheme != "https" {
 		return ui.Hint(ui.UsageError("the join token is not for the arbiter %s",
 			redact.URLs(in.get("arbiter"))), "set --arbiter "+ui.Printable(token.url))
+	}
+	if name := strings.Trim(record.Path, "/"); !httpcas.MayAllow(token.secret, name) {
+		return ui.Hint(ui.UsageError("the join token does not open the record %q", name),
+			"run `twok service install arbiter --join-token-for "+ui.ShellWord(name)+
+				"` on the arbiter's machine, and use the join token that it prints")
 	}
 	former, hadCA, err := in.formerArbiter(token)
 	if err != nil {
@@ -88,8 +94,8 @@ func (in *installation) formerArbiter(token joinToken) (url string, hadCA bool, 
 	return url, ca != nil && publicKeyHash(ca) == token.caHash, cmp.Or(urlErr, fileErr)
 }
 
-const printsToken = "`twok service install arbiter` prints the current join token on the " +
-	"arbiter's machine"
+const printsToken = "`twok service install arbiter --join-token-for " + firstRecord + "`, or with " +
+	"the pair's own name, prints the current join token on the arbiter's machine"
 
 // joinHint says what to do if the server of a record did not prove to be the token's.
 func joinHint(err error, record *url.URL) string {
@@ -107,8 +113,9 @@ func joinHint(err error, record *url.URL) string {
 			"or set --arbiter, --arbiter-token-file and the proxy's --arbiter-ca-file instead of --join"
 	}
 	return "this machine must be able to reach that port. If the arbiter has a different address " +
-		"from here, for example behind NAT, run `twok service install arbiter --host ADDRESS` on its " +
-		"machine and use the token that it prints; --arbiter sets a different port"
+		"from here, for example behind NAT, run `twok service install arbiter --host ADDRESS " +
+		"--join-token-for NAME` on its machine and use the token that it prints; --arbiter sets a " +
+		"different port"
 }
 
 // addFile gives a setting a file beside the settings.

@@ -221,7 +221,8 @@ func (in *installation) readRecord(ctx context.Context, trial *systemd.Trial,
 // rebind leaves an agent without a leader with an arbiter that works, by which it may take over.
 func (in *installation) rebind(ctx context.Context, trial *systemd.Trial, needsLeader bool) error {
 	fmt.Fprintln(in.options.Log, "binding the pair to", in.get("arbiter"))
-	cmd := systemd.Root.Command(ctx, in.Program, "arbiter", "init", "--rebind", "--json")
+	// The agent retires the old record, so that the pair does not stay unprotected for the wait.
+	cmd := systemd.Root.Command(ctx, in.Program, "arbiter", "init", "--rebind", "--keep-old", "--json")
 	cmd.Dir = filepath.Dir(in.service.SettingsFile) // gets what a damaged record held
 	cmd.Env = []string{systemd.SystemPath, ui.ChildVariable, "TWOK_DATA_DIR=" + in.dataDir}
 	for name, value := range trial.Variables() {

@@ -1,25 +1,44 @@
 package install
 
 import (
+	"cmp"
 	"errors"
 	"net"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"twok/arbiter/httpcas"
 	"twok/internal/certfile"
 	"twok/internal/install/authority"
+	"twok/internal/install/systemd"
 	"twok/internal/textfile"
+	"twok/internal/ui"
 )
+
+// firstRecord is the name for which a new arbiter prints a join token.
+const firstRecord = "my-pair"
 
 // sayMemberSteps says what to run at the two members. ca is the file that they have to trust, or
 // empty if the installer does not know it.
 func (in *installation) sayMemberSteps(host, port, ca string) error {
-	record := "https://" + net.JoinHostPort(host, port) + "/my-pair"
+	name := cmp.Or(in.options.JoinTokenFor, firstRecord)
+	record := "https://" + net.JoinHostPort(host, port) + "/" + name
 	hasToken := in.get("tokens-file") == arbiterToken
+	hasJoinToken := ca != "" && hasToken && in.get("client-ca") == ""
+	isNew := slices.ContainsFunc(in.Files, func(f systemd.File) bool { return f.Path == arbiterToken })
+	switch {
+	case !hasJoinToken && in.options.JoinTokenFor != "":
+		return ui.Hint(ui.UsageError("--join-token-for needs the installer's own CA and bearer token"),
+			"omit the flag: the command then shows how to give the members their credentials")
+	case hasJoinToken && !isNew && in.options.JoinTokenFor == "":
+		in.next = append(in.next, "", "To print the join token of a pair, run this command with "+
+			"--join-token-for "+firstRecord+", or with another name for each additional pair.")
+		return nil
+	}
 	in.next = append(in.next, "",
 		"Run this as root on both members, which must reach port "+port+" here:", "")
-	if ca == "" || !hasToken || in.get("client-ca") != "" {
+	if !hasJoinToken {
 		in.next = append(in.next, copySteps(host, record, ca, hasToken)...)
 		return nil
 	}
@@ -37,13 +56,17 @@ func (in *installation) sayMemberSteps(host, port, ca string) error {
 		in.next = append(in.next, copySteps(host, record, ca, hasToken)...)
 		return nil
 	}
+	secret, err := httpcas.ScopedToken(secret, name)
+	if err != nil {
+		return ui.UsageError("--join-token-for: %v", err)
+	}
 	in.joinToken = joinToken{url: record, caHash: publicKeyHash(cert), secret: secret}.encode()
 	in.next = append(in.next, "  twok service install agent --join", "",
 		"If you have only one etcd so far, run `twok pair init` on its machine instead.",
 		"On the nodes of a kubeadm cluster, run `twok kubeadm install --join` instead.",
 		"With the compose file, follow docs/docker.md instead. For each additional",
-		"pair, add --arbiter "+record+" with a different name instead of my-pair.",
-		"The command asks for this join token. Anyone with it can write the records, so keep it secret:")
+		"pair, get its own join token here with --join-token-for NAME.",
+		"The command asks for this join token. It opens the record "+name+", so keep it secret:")
 	return nil
 }
 

@@ -15,7 +15,7 @@ import (
 // the endpoint of S3. The URL of a ConfigMap names no server, so only the same URL is known to.
 func sameStore(a, b string) bool {
 	server := func(raw string) string {
-		at, query, _ := strings.Cut(raw, "?")
+		at, query, _ := strings.Cut(stores.Location(raw), "?")
 		scheme, rest, _ := strings.Cut(at, "://")
 		host, _, _ := strings.Cut(rest, "/")
 		if values, err := url.ParseQuery(query); err == nil {
@@ -34,7 +34,7 @@ func credentialGroup(name string) string {
 		return name
 	case name == setting.Variable("arbiter-cert-file"), name == setting.Variable("arbiter-key-file"):
 		return "certificate"
-	case name == setting.Variable("arbiter-use-proxy"):
+	case name == setting.Variable("arbiter-use-proxy"), name == stores.EnvInsecure:
 		return name
 	case name == setting.Variable("arbiter-credentials-file"):
 		return "cloud"

@@ -30,15 +30,17 @@ type Options struct {
 	EtcdCommand []string
 	// Hosts are the names and addresses by which the members reach an arbiter.
 	Hosts []string
+	// JoinTokenFor is the record for which an arbiter prints a join token. Empty: only a new one does.
+	JoinTokenFor string
 	// JoinToken returns the one for an agent, and may ask the user for it. Nil: none is used.
 	JoinToken func(context.Context) (string, error)
 
 	// NotifyLike is a service whose notification URL an agent takes if it has none. It may be nil.
 	NotifyLike *Service
 
-	// RecordName replaces that of the join token, unless the agent has an arbiter already.
-	RecordName string
-	Stage      Stage // of an agent's member
+	// RecordSuffix follows the name in the join token, unless the agent has an arbiter already.
+	RecordSuffix string
+	Stage        Stage // of an agent's member
 
 	// Confirm asks a person whether to do something. Nil: a script runs this, and gets no question.
 	Confirm func(ctx context.Context, action string) error

@@ -87,7 +87,7 @@ func parseJoinToken(text string) (joinToken, error) {
 	default:
 		return t, nil
 	}
-	return t, ui.Hint(err, "`twok service install arbiter` prints it again on the arbiter's machine")
+	return t, ui.Hint(err, printsToken)
 }
 
 func publicKeyHash(c *x509.Certificate) string {

@@ -12,6 +12,15 @@ import (
 	"twok/internal/ui"
 )
 
+// InstalledArbiter is the installed agent's arbiter, or empty.
+func (t Target) InstalledArbiter() string {
+	installed, err := readInstalled(t.SettingsFile)
+	if err != nil {
+		return "" // Complete has decided that the command may run without these settings
+	}
+	return stores.Normalize(installed[setting.Variable("arbiter")])
+}
+
 // OpenOldArbiter opens t.OldArbiter. In a move away from the installed store the environment has
 // the new store's credentials, so the old one gets the installed credentials and no others.
 func (t Target) OpenOldArbiter() (arbiter.Register, error) {

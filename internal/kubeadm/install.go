@@ -38,6 +38,7 @@ type InstallOptions struct {
 	Endpoint               string        // HOST[:PORT] that becomes the controlPlaneEndpoint, or empty
 	CertSAN                string        // one more name for the apiserver's certificate, or empty
 	Witness                string        // the name of the node at the third site, or empty
+	HealthHost             string        // the address of the services' health ports; empty: as it is, or loopback
 	Wait                   time.Duration // for each step
 	Print                  io.Writer     // not nil: the plan goes there, and nothing is changed
 	Log                    io.Writer
@@ -87,17 +88,18 @@ func Install(ctx context.Context, o InstallOptions) (Outcome, error) {
 	return in.outcome(), in.run(ctx, o.Log)
 }
 
-// serviceStep installs a service. Its health endpoint listens on all addresses, as in the shipped
-// manifests, so that the cluster's Prometheus and `twok status` reach it.
+// serviceStep installs a service.
 func (in *installer) serviceStep(ctx context.Context, svc install.Service, what string,
 	o install.Options) (step, error) {
-	_, port, err := net.SplitHostPort(svc.HealthListen)
-	if err != nil {
-		return step{}, err
+	if in.HealthHost != "" {
+		_, port, err := net.SplitHostPort(svc.HealthListen)
+		if err != nil {
+			return step{}, err
+		}
+		values := map[string]string{"health-listen": net.JoinHostPort(in.HealthHost, port)}
+		maps.Copy(values, o.Values)
+		o.Values = values
 	}
-	defaults := map[string]string{"health-listen": ":" + port}
-	maps.Copy(defaults, o.Defaults)
-	o.Defaults = defaults
 	o.Wait = in.Wait
 	o.Log = in.Log
 	prepared, err := svc.Prepare(ctx, o)

@@ -98,8 +98,7 @@ func Check(ctx context.Context, cfg Config, listen netip.AddrPort) Report {
 	c.Warnings = append([]Warning{}, expiryWarnings(c.id, time.Now())...)
 	c.Warnings = append(c.Warnings, upstreamWarnings(c.Servers)...)
 	if c.Current != "" && c.clusters.mayBeNew(c.states, d.listed()) {
-		c.Warnings = append(c.Warnings, Warning{OtherCluster, "only a minority responds, " +
-			"and its cluster may be a new one: a proxy that has seen the others may not send clients there"})
+		c.Warnings = append(c.Warnings, Warning{OtherCluster, c.Current + ": " + whyNewClusterWaits})
 	}
 	c.OK = len(c.Problems) == 0
 	return c.Report

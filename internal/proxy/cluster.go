@@ -10,8 +10,7 @@ import (
 // found a cluster of its own, and that cluster even has the old ID if the member was the first one.
 // So an upstream is compared by its cluster's ID and by its revision, which never goes back.
 
-// restoreAfter is how long the cluster in use is gone before a restored one takes its place. It
-// is also how long a proxy that starts beside a new cluster waits for the real one.
+// restoreAfter is how long the cluster in use is gone before a restored one takes its place.
 const restoreAfter = 10 * time.Second
 
 // clusterInfo is what a ready upstream has reported about the cluster whose data it serves.
@@ -26,6 +25,8 @@ type clusterInfo struct {
 	seniority int64
 	// newlyFounded is set if the cluster is in its first term, and has no data from a snapshot.
 	newlyFounded bool
+	// neverShared is set if a newly founded cluster has one member, and has never been a pair.
+	neverShared bool
 	// restarted is set for the first reading on a probe connection: the upstream may have restarted.
 	restarted bool
 	// version is the resourceVersion of an apiserver's Service.
@@ -129,17 +130,22 @@ func (c activeCluster) findReplacement(states []upstreamState, listed int, start
 	return states[i], true
 }
 
-// mayBeNew says whether the cluster in use may have been founded beside the real one: it is in its
-// first term, and no majority of the listed upstreams has shown it.
+// mayBeNew says whether the cluster in use may have been founded beside the real one, on an empty
+// disk: it looks like that, and a listed upstream has not shown its cluster.
 func (c activeCluster) mayBeNew(states []*upstreamState, listed int) bool {
-	own := 0
+	shown := 0
 	for _, s := range states {
-		if s.state.usable() && !s.removed && !s.foreign() {
-			own++
+		if !s.removed && (s.cluster != "" || s.clusterError != "") {
+			shown++
 		}
 	}
-	return c.newlyFounded && own <= listed/2
+	return c.neverShared && shown < listed
 }
+
+// whyNewClusterWaits is said of such a cluster.
+const whyNewClusterWaits = "its cluster looks new, as after a start on an empty disk, and another " +
+	"server has not responded yet: clients wait for that server; if it is gone for good, remove it " +
+	"from --servers"
 
 // afterSwitch returns an upstream's relation once the cluster of chosen has come into use.
 func (m clusterRelation) afterSwitch(chosen clusterRelation, now time.Time) clusterRelation {

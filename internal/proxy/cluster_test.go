@@ -153,3 +153,18 @@ func TestStartBesideANewCluster(t *testing.T) {
 		}
 	}
 }
+
+func TestNewClusterWaitsForASilentServer(t *testing.T) {
+	founded := clusterInfo{cluster: "2", revision: 1, newlyFounded: true, neverShared: true}
+	f := newFleet(2)
+	f.starting = true
+	f.ready("a", founded)
+	f.down("b", time.Hour)
+	if !f.mayBeNew(f.states, 2) || f.mayBeNew(f.states[:1], 1) {
+		t.Error("it must wait while b is listed, and only then")
+	}
+	f.ready("b", clusterInfo{cluster: "1", revision: 100})
+	if f.mayBeNew(f.states, 2) || f.usable() != "b" {
+		t.Errorf("after b's answer, clients go to %q", f.usable())
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"strconv"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -64,14 +65,14 @@ func (e *etcdClient) clusterInfo(ctx context.Context, id identity) (clusterInfo,
 	}
 	if !e.denied {
 		st, err := pb.NewMaintenanceClient(e.conn).Status(ctx, &pb.StatusRequest{})
-		switch status.Code(err) {
-		case codes.OK:
+		switch {
+		case err == nil:
 			p := clusterInfoOf(st.GetHeader())
 			// Each revision takes an entry of the log, unless it came from a snapshot.
 			p.newlyFounded = st.RaftTerm <= 2 && uint64(p.revision) <= st.RaftIndex
+			p.neverShared = p.newlyFounded && !e.wasShared(ctx)
 			return p, nil
-		case codes.InvalidArgument, codes.FailedPrecondition, codes.PermissionDenied,
-			codes.Unauthenticated:
+		case isDenial(err):
 			e.denied = true
 		default:
 			return clusterInfo{}, err
@@ -79,6 +80,28 @@ func (e *etcdClient) clusterInfo(ctx context.Context, id identity) (clusterInfo,
 	}
 	header, err := e.watchHeader(ctx)
 	return clusterInfoOf(header), err
+}
+
+// pairTokenKey is the key that the agents write into each pair.
+const pairTokenKey = "/twok/pair"
+
+// wasShared says whether something shows that this is not one member on a new disk: a second member,
+// the token of a pair, or authentication. A pair in its first term may be down to one member by a
+// hand-over.
+func (e *etcdClient) wasShared(ctx context.Context) bool {
+	list, err := pb.NewClusterClient(e.conn).MemberList(ctx, &pb.MemberListRequest{})
+	if len(list.GetMembers()) > 1 || isDenial(err) {
+		return true
+	}
+	token, err := pb.NewKVClient(e.conn).Range(ctx,
+		&pb.RangeRequest{Key: []byte(pairTokenKey), Serializable: true, CountOnly: true})
+	return token.GetCount() > 0 || isDenial(err)
+}
+
+// isDenial says whether etcd's authentication has refused a call.
+func isDenial(err error) bool {
+	return slices.Contains([]codes.Code{codes.InvalidArgument, codes.FailedPrecondition,
+		codes.PermissionDenied, codes.Unauthenticated}, status.Code(err))
 }
 
 // watchHeader is for a cluster with authentication, for which the probes have no password. etcd

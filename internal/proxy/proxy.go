@@ -218,8 +218,11 @@ func (p *Proxy) selectCluster(now time.Time) {
 	before := p.clusters.cluster
 	listed := p.directory.listed()
 	clusterChanged := p.clusters.reselect(all, listed, p.plan.current == "", now)
-	p.awaitsExistingCluster = p.plan.current == "" && now.Sub(p.started) < restoreAfter &&
-		p.clusters.mayBeNew(all, listed)
+	awaits := p.plan.current == "" && p.clusters.mayBeNew(all, listed)
+	if awaits && !p.awaitsExistingCluster {
+		p.log.Warn("a server gets no clients", zap.String("detail", whyNewClusterWaits))
+	}
+	p.awaitsExistingCluster = awaits
 	if clusterChanged {
 		p.log.Warn("switched to another cluster",
 			zap.String("from", before), zap.String("to", p.clusters.cluster))
@@ -247,6 +250,7 @@ func (p *Proxy) states() []upstreamState {
 		all[i] = p.clusters.effectiveState(w.upstreamState, p.plan.current == "")
 		if p.awaitsExistingCluster && all[i].state.usable() {
 			all[i].state = Unknown
+			all[i].detail = whyNewClusterWaits
 		}
 	}
 	return all

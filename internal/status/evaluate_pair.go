@@ -11,6 +11,7 @@ import (
 	"twok/internal/pair/agentreport"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/preflight"
+	"twok/internal/pair/protection"
 	"twok/internal/ui"
 )
 
@@ -62,16 +63,10 @@ func (ev *evaluation) evaluateTogether(leader string) {
 			ev.Protection = Unknown
 		}
 		ev.addRecordRemedy()
-	case len(armed) == 2 && slices.ContainsFunc(armed, Member.eitherFirst):
-		ev.setOutlook("If the network partitions now, the member that notices it first takes over. " +
-			"If one site is lost, the other one does.")
-		ev.Outlook += preferenceOf(armed, leader)
-		ev.Protection = Yes
 	case len(armed) == 2:
-		ev.setOutlook("If the network partitions now, %s takes over. If its site is lost, %s does.",
-			armed[0], armed[1])
-		ev.Outlook += preferenceOf(armed, leader)
-		ev.Protection = Yes
+		ev.evaluateArmed(armed, leader)
+	case len(armed) == 1 && slices.ContainsFunc(unarmed, Member.cannotWrite):
+		ev.setOutlook("Whether a member could take over is not known: %s.", reasons(unarmed))
 	case len(armed) == 1 && !incomplete:
 		ev.setOutlook("If the network partitions now, %s takes over. If its site is lost, "+
 			"writes stop: %s.", armed[0], reasons(unarmed))
@@ -92,6 +87,33 @@ func (ev *evaluation) evaluateTogether(leader string) {
 			ev.Protection = Unknown
 		}
 	}
+}
+
+// evaluateArmed is for two armed members, in the order in which they claim.
+func (ev *evaluation) evaluateArmed(pair []Member, leader string) {
+	gap := protection.Gap(protection.Member{Name: pair[0].String(), Report: pair[0].agentReport()},
+		protection.Member{Name: pair[1].String(), Report: pair[1].agentReport()})
+	switch {
+	case gap.Cause == protection.None:
+		ev.Protection = Yes
+	case gap.Cause != protection.LostWrites: // those are the first thing that the status says
+		ev.setOutlook("The pair is not protected, because %s.", gap.What)
+		return
+	}
+	ev.setOutlook("If the network partitions now, %s takes over. If its site is lost, %s does.",
+		pair[0], pair[1])
+	if slices.ContainsFunc(pair, Member.eitherFirst) {
+		ev.setOutlook("If the network partitions now, the member that notices it first takes over. " +
+			"If one site is lost, the other one does.")
+	}
+	ev.Outlook += preferenceOf(pair, leader)
+}
+
+// cannotWrite says whether the store has not taken this agent's last write. The other agent writes
+// only once a minute, so it may not know yet.
+func (m Member) cannotWrite() bool {
+	return m.says(failover.WriteFailed) || m.says(failover.WriteNotShown) ||
+		m.says(failover.RecordForbidden)
 }
 
 // hasThirdVoter believes the leader's member list, or else the agents.
@@ -140,6 +162,8 @@ func (ev *evaluation) claimOrder(leader string) []Member {
 		switch {
 		case older(m):
 			return 0
+		case m.agentReport() != nil && m.agentReport().Impaired:
+			return 4
 		case slices.ContainsFunc(m.Checks, untried):
 			return 3
 		case m.ID == leader:

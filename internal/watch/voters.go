@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"twok/internal/kube"
 	"twok/internal/pair/agentreport"
 	"twok/internal/pair/clientport"
+	"twok/internal/pair/protection"
 	"twok/internal/ui"
 )
 
@@ -87,18 +89,11 @@ func CheckVoters(voters []Voter, err error, etcd, addAgent string) check.Result 
 	case len(voters) > 2:
 		return passed(fmt.Sprintf("%s has %d voters, so it tolerates the loss of one", etcd, len(voters)))
 	}
-	for _, v := range voters {
-		name := ui.Printable(v.Name)
-		if v.Agent == nil {
-			return failed("etcd has two voters, and no agent reports for "+name, addAgent)
-		}
-		if lost := v.Agent.LostWrites; lost.Is() {
-			return failed("writes of "+name+" may be lost", ui.Printable(lost.Remedy))
-		}
-		if !v.Agent.Armed {
-			return failed("the agent of "+name+" is not armed: "+ui.Printable(v.Agent.Reason),
-				ui.Printable(v.Agent.Remedy))
-		}
+	gap := protection.Gap(protection.Member{Name: voters[0].Name, Report: voters[0].Agent},
+		protection.Member{Name: voters[1].Name, Report: voters[1].Agent})
+	if gap.Cause != protection.None {
+		return failed(etcd+" has two voters, and "+ui.Printable(gap.What),
+			cmp.Or(ui.Printable(gap.Remedy), addAgent))
 	}
 	return passed("the agents of both members of " + etcd + " are armed")
 }

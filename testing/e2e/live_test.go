@@ -50,10 +50,8 @@ func TestLiveTakeover(t *testing.T) {
 			loser := lab.Other(survivor)
 			p.tookOver(survivor, "live", "setting")
 			p.health(loser, "knows that it has lost", func(h lab.Health) bool { return h.Survivor != "" && h.Reason != "no-leader" })
-			for site, pid := range before {
-				if now := p.etcdPID(site); now != pid || p.did(site, "stop") > 0 {
-					t.Errorf("the etcd of %s was process %d, and is %d", site, pid, now)
-				}
+			if now := p.etcdPID(survivor); now != before[survivor] || p.did(survivor, "stop") > 0 {
+				t.Errorf("the survivor's etcd was process %d, and is %d", before[survivor], now)
 			}
 			if m := p.postMortems(survivor, 1)[0]; m.Takeover != "live" || m.Error != "" || m.After.Log.Commit != p.record().Fork.Index {
 				t.Errorf("the post-mortem: %+v", m)

@@ -100,7 +100,7 @@ func TestRebind(t *testing.T) {
 	survivor := rec.Survivor.Name
 	lab.Eventually(p, "the confirmation", confirmed)
 
-	third := initTo("third", survivor, 0, "--rebind", "--old-arbiter", url("second"))
+	third := initTo("third", survivor, 0, "--rebind", "--keep-old", "--old-arbiter", url("second"))
 	if !third.Alone || third.Before != second.Record || third.Generation != rec.Generation+2 {
 		t.Errorf("%+v", third)
 	}

@@ -40,7 +40,7 @@ func TestFencedAgentFollowsAMovedStore(t *testing.T) {
 	releases := p.did(loser, "release")
 	moved := strings.TrimSuffix(p.Arbiter, "/pair") + "/moved"
 	code, out, errs := p.run("arbiter", "init", "--rebind", "--arbiter", moved,
-		"--old-arbiter", p.Arbiter, "--client-url", p.Site(survivor).ClientURL)
+		"--old-arbiter", p.Arbiter, "--keep-old", "--client-url", p.Site(survivor).ClientURL)
 	if code != 0 {
 		t.Fatalf("exit %d: %s%s", code, out, errs)
 	}

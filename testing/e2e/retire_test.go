@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"twok/arbiter"
 	"twok/arbiter/httpcas"
 	"twok/internal/pair/failover"
 	"twok/testing/lab"
@@ -134,6 +135,25 @@ func TestForcedByAFormerRecord(t *testing.T) {
 	})
 }
 
+// After such a split brain, the running member is given the arbiter of the stopped one. It goes on.
+func TestSurvivorGivenTheFormerRecord(t *testing.T) {
+	long(t)
+	m := moveAlone(forcing(t, "3.7", external))
+	lost := m.forceLeft()
+	m.HealLink()
+	m.stopsForSplitBrain(m.left)
+	lost.end()
+	survivor := m.Site(m.survivor)
+	survivor.StopAgent()
+	survivor.AgentFlags()
+	m.Must(survivor.StartAgent())
+	m.reason(m.survivor, "record-elsewhere")
+	m.statusSays(m.survivor, 1, "the one that the pair was last moved to")
+	m.takesWrites(m.survivor)
+	m.point(m.survivor)
+	m.rejoinLeft()
+}
+
 // The survivor cannot read the record that overrides it, but sees the forced member (P37). etcd
 // wants a password for the other member's title.
 func TestForcedBesideASurvivorWithoutArbiter(t *testing.T) {
@@ -205,17 +225,31 @@ func TestAgentRetiresTheFormerRecord(t *testing.T) {
 	}
 }
 
-// The retirement stops a member that leads by the old record, although the link stays cut.
+// The members are copies, and the original pair goes on writing the record (P3).
+func TestFormerRecordInUseIsLeftAlone(t *testing.T) {
+	long(t)
+	p := forcing(t, "3.7")
+	m := moveAlone(p, "--former-arbiter", p.Arbiter)
+	m.Must(m.StartArbiter(m.WaitContext()))
+	m.swap(func(r *arbiter.Record) { r.Nonce = arbiter.NewNonce() })
+	lab.Until(t, "the agent gives up", func() bool { return m.logContains(m.survivor, "former record is in use") })
+	if rec := m.record(); failover.IsRetired(rec) {
+		t.Errorf("%+v", rec)
+	}
+}
+
+// The command retires the installed agent's record without a flag. That stops a member which leads
+// by it, although the link stays cut.
 func TestRetirementStopsAForcedMember(t *testing.T) {
 	long(t)
 	m := moveAlone(forcing(t, "3.7"))
-	if _, said := m.rebind("--old-arbiter", m.Arbiter); !strings.Contains(said, "is not retired") {
-		t.Errorf("while the old arbiter is down: %s", said)
-	}
+	old := []string{"--settings-file", m.installed(m.left), "--timeout", "5s"}
 	lost := m.forceLeft()
-	if said, _ := m.rebind("--old-arbiter", m.Arbiter); !strings.Contains(said, "record is retired") {
-		t.Errorf("after its return: %s", said)
+	m.Site(m.left).KillAgent() // so that nobody writes the record
+	if said, _ := m.rebind(old...); !strings.Contains(said, "record is retired") {
+		t.Errorf("the command says: %s", said)
 	}
+	m.Must(m.Site(m.left).StartAgent())
 	m.role(m.left, "fenced")
 	m.ended(m.left)
 	lost.end()
@@ -235,8 +269,6 @@ func TestNoVoteByAFormerRecord(t *testing.T) {
 	m.Must(m.Site(m.left).Start())
 	m.reason(m.left, "record-elsewhere")
 	m.statusSays(m.left, 1, "point both agents to the same arbiter")
-	m.rebind("--old-arbiter", m.Arbiter)
-	m.retired()
 	m.Must(m.Site(m.left).Kill())
 	kept.more(20)
 	m.Must(m.Site(m.left).Start())

@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"twok/internal/pair/lossnote"
 	"twok/testing/lab"
 )
 
@@ -105,14 +104,14 @@ func TestWritesWithOutdatedVotersAreReported(t *testing.T) {
 }
 
 // A plain restore on one member makes a cluster of its own at that member's address. The agent
-// treats it as it treats an empty disk, and takes nothing from its member list (P23).
+// keeps it stopped until the data are moved away, and takes nothing from its member list (P23).
 func TestSnapshotRestoredOnOneMember(t *testing.T) {
 	long(t)
 	for _, c := range []struct {
 		minor string
 		mode  lab.Mode
 		then  string
-	}{{"3.5", lab.External, "clients write first"}, {"3.6", lab.External, "the directory is emptied"},
+	}{{"3.5", lab.External, "clients write first"}, {"3.6", lab.External, "nothing"},
 		{"3.7", lab.Supervise, "nothing"}} {
 		t.Run(c.minor+"/"+c.then, func(t *testing.T) {
 			t.Parallel()
@@ -145,20 +144,18 @@ func TestSnapshotRestoredOnOneMember(t *testing.T) {
 			}
 			p.reason("a", "founded-anew")
 			lab.Until(p, "the stop", func() bool { return p.put("a", "/twok/probe", "x") != nil })
-			if c.then == "the directory is emptied" {
-				p.Must(a.Kill())
-				p.Must(os.RemoveAll(filepath.Join(a.DataDir, "member")))
-				p.Must(a.Start())
-			}
 			p.HealLink()
+			p.staysAlone("b")
+			p.statusSays("a", 1, "restored on this member only")
+			p.Must(a.Kill())
+			aside := filepath.Join(a.DataDir, "member.restored")
+			p.Must(os.Rename(filepath.Join(a.DataDir, "member"), aside))
+			p.Must(a.Start())
 			p.WaitForWhole()
-			if notes, err := lossnote.List(a.DataDir); err != nil || (len(notes) == 1) != wrote {
-				t.Fatalf("reports of lost writes: %+v, %v", notes, err)
-			}
 			if wrote {
 				p.Must(p.put("b", "/both", "y"))
 				code, out, errs := p.run("lost-writes", "--settings-file", p.installed("a"),
-					"--data-dir", p.reportedLoss("a"), "--endpoints", a.ClientURL)
+					"--data-dir", aside, "--endpoints", a.ClientURL)
 				for key, now := range map[string]string{"/restored": "lost", "/old": "lost", "/both": "superseded"} {
 					if code != 0 || !regexp.MustCompile(`"`+key+`".* `+now).MatchString(out) {
 						t.Errorf("%s is not %s; exit %d: %s%s", key, now, code, out[max(0, len(out)-3000):], errs)

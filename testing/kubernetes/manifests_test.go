@@ -154,11 +154,11 @@ func TestShippedPair(t *testing.T) {
 	for _, c := range []struct {
 		name       string
 		components []string
-	}{{"with TLS", []string{"tls"}}, {"as it is", nil}, {"as a sidecar", []string{"tls", "sidecar"}}} {
+	}{{"as it is", nil}, {"without TLS", []string{"insecure"}}, {"as a sidecar", []string{"tls", "sidecar"}}} {
 		t.Run(c.name, func(t *testing.T) {
 			issuer := lab.NewCA("CA")
 			var tls *lab.TLS
-			if c.components != nil {
+			if !slices.Contains(c.components, "insecure") {
 				var err error
 				if tls, err = issuer.TLS(t.TempDir()); err != nil {
 					t.Fatal(err)

@@ -157,7 +157,7 @@ func (c *Cluster) layout(ports []int) error {
 			return err
 		}
 		c.Arbiter = "http://" + addr + "/pair"
-		c.arbiterCmd = []string{c.cfg.Twok, "arbiter", "serve", "--listen", addr, "--dir", dir}
+		c.arbiterCmd = OpenArbiter(c.cfg.Twok, addr, dir)
 	}
 	if c.cfg.Mode != Plain {
 		c.register = embedded(c.Arbiter)

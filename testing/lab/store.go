@@ -76,7 +76,7 @@ func StartStoreAt(ctx context.Context, kind, dir string, log io.Writer, place *P
 		if err != nil {
 			return fail(err)
 		}
-		s.argv = append([]string{bin, "arbiter", "serve", "--listen", s.Addr, "--dir", data}, flags...)
+		s.argv = append(OpenArbiter(bin, s.Addr, data), flags...)
 		s.URL, s.readyURL = "http://"+s.Addr+"/pair", "/healthz"
 	case "s3":
 		bin, err := Versitygw(ctx, log)
@@ -141,3 +141,10 @@ func StartStoreAt(ctx context.Context, kind, dir string, log io.Writer, place *P
 }
 
 func address(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
+
+// OpenArbiter is the command of an arbiter for anonymous clients, in any namespace. It uses the
+// variable, because the released program does not know the flag.
+func OpenArbiter(twok, addr, dir string) []string {
+	return []string{"/usr/bin/env", "TWOK_SERVE_INSECURE=true", twok, "arbiter", "serve",
+		"--listen", addr, "--dir", dir}
+}

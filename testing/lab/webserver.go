@@ -26,11 +26,6 @@ const (
 	WebPassword = "right"
 )
 
-// LighttpdCollisions is how many faults a test may blame on lighttpd's ETags. An ETag is a weak hash
-// of a file's inode, size and time, so that a value now and then gets that of its predecessor. A
-// fault of the client or of the configuration is far more frequent.
-const LighttpdCollisions = 3
-
 // source reads a file of the checkout.
 func source(t testing.TB, name string) string {
 	t.Helper()
@@ -78,12 +73,12 @@ func startWeb(t testing.TB, name, scheme, config string, replace map[string]stri
 	return s
 }
 
-// StartLighttpd starts one from the configuration that is shipped, after edit (which may
+// StartLighttpd starts one with WebDAV and conditional writes, after edit (which may
 // be nil): with TLS if it gets a certificate. Its only user is WebUser with WebPassword. It calls
 // t.Fatal if it cannot.
 func StartLighttpd(t testing.TB, tls *Certificate, edit func(string) string) *WebServer {
 	t.Helper()
-	config := source(t, "deploy/arbiters/lighttpd.conf")
+	config := source(t, "testing/lab/testdata/lighttpd.conf")
 	replace := map[string]string{
 		`server.bind = "0.0.0.0"`: `server.bind = "127.0.0.1"`, "7380": "PORT", `"/srv/arbiter"`: `"DIR/values"`, `"/srv/arbiter.tmp"`: `"DIR/tmp"`,
 		`"/etc/lighttpd/arbiter.users"`: `"DIR/users"`, `"/var/log/lighttpd/arbiter.log"`: `"/dev/stderr"`,

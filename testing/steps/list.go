@@ -70,7 +70,7 @@ var List = []Step{
 		PartSetting: "KUBERNETES_FLAGS=-run '^Test%s$$'",
 		Parts: []string{"TwoSites", "KubeadmCommands", "IPv6", "Kubespray", "Applications",
 			"ApplicationsOnThreeSites", "PassingFaults", "UnseenLosses", "BesideLastRelease",
-			"BesideEvictingRelease", "FromOlderRelease", "FromOneNode", "WithoutKubeProxy", "LikeTalos"}},
+			"FromLastRelease", "FromOneNode", "WithoutKubeProxy", "LikeTalos"}},
 	{Target: "bench-database", Tier: CheckAll, Needs: nodes, Reads: Product,
 		PartSetting: "PLAYS=%s", // by fault, so that one run measures twok and its control
 		Parts:       []string{"power-loss", "reboot", "partition-20s", "partition-45s", "partition-180s"}},

@@ -1,6 +1,7 @@
 # Two etcd members with twok, without an arbiter: use one of the overlays ../arbiter-*, which name
-# it. docs/pods.md has the steps. One pair fits into a namespace. Your own kustomization says
-# where your nodes find the two images:
+# it. The members need the Secret etcd-tls, with tls.crt, tls.key and ca.crt. docs/pods.md has the
+# steps. One pair fits into a namespace. Your own kustomization says where your nodes find the two
+# images:
 #
 #   images:
 #     - {name: localhost/twok, newName: registry.example/twok, newTag: "1"} # by `make image`

@@ -59,7 +59,7 @@ spec:
           imagePullPolicy: IfNotPresent
           command: [/twok/twok, agent, --, etcd]
           env: # $(NAME) works only below the line of NAME
-            - {name: SCHEME, value: http}
+            - {name: SCHEME, value: https}
             - {name: ETCD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: ETCD_DATA_DIR, value: /var/lib/etcd/data}
             - {name: ETCD_LISTEN_PEER_URLS, value: "$(SCHEME)://0.0.0.0:2380"}
@@ -74,6 +74,24 @@ spec:
             # Pairs in two namespaces have the same names. The token makes them two clusters.
             - name: ETCD_INITIAL_CLUSTER_TOKEN
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            # etcd, etcdctl and the agent use the same certificate.
+            - {name: ETCD_CERT_FILE, value: /etc/etcd/tls/tls.crt}
+            - {name: ETCD_KEY_FILE, value: /etc/etcd/tls/tls.key}
+            - {name: ETCD_TRUSTED_CA_FILE, value: /etc/etcd/tls/ca.crt}
+            - {name: ETCD_CLIENT_CERT_AUTH, value: "true"}
+            - {name: ETCD_PEER_CERT_FILE, value: /etc/etcd/tls/tls.crt}
+            - {name: ETCD_PEER_KEY_FILE, value: /etc/etcd/tls/tls.key}
+            - {name: ETCD_PEER_TRUSTED_CA_FILE, value: /etc/etcd/tls/ca.crt}
+            - {name: ETCD_PEER_CLIENT_CERT_AUTH, value: "true"}
+            - {name: ETCDCTL_CERT, value: /etc/etcd/tls/tls.crt}
+            - {name: ETCDCTL_KEY, value: /etc/etcd/tls/tls.key}
+            - {name: ETCDCTL_CACERT, value: /etc/etcd/tls/ca.crt}
+            - {name: TWOK_CLIENT_CERT, value: /etc/etcd/tls/tls.crt}
+            - {name: TWOK_CLIENT_KEY, value: /etc/etcd/tls/tls.key}
+            - {name: TWOK_CLIENT_CA, value: /etc/etcd/tls/ca.crt}
+            - {name: TWOK_PEER_CERT, value: /etc/etcd/tls/tls.crt}
+            - {name: TWOK_PEER_KEY, value: /etc/etcd/tls/tls.key}
+            - {name: TWOK_PEER_CA, value: /etc/etcd/tls/ca.crt}
             - {name: TWOK_DATA_DIR, value: /var/lib/etcd/data}
             - {name: TWOK_CLIENT_URL, value: "$(SCHEME)://127.0.0.1:2379"}
             - {name: TWOK_PEER_URL, value: "$(SCHEME)://127.0.0.1:2380"}
@@ -95,6 +113,7 @@ spec:
             - {name: twok, mountPath: /twok, readOnly: true}
             - {name: settings, mountPath: /etc/twok/settings, readOnly: true}
             - {name: arbiter, mountPath: /etc/twok/arbiter, readOnly: true}
+            - {name: tls, mountPath: /etc/etcd/tls, readOnly: true}
           securityContext: *restricted
           resources:
             requests: {cpu: 200m, memory: 512Mi}
@@ -106,6 +125,8 @@ spec:
           configMap: {name: twok}
         - name: arbiter
           secret: {secretName: twok-arbiter, defaultMode: 0440}
+        - name: tls
+          secret: {secretName: etcd-tls, defaultMode: 0440}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

@@ -21,7 +21,7 @@ spec:
         # The address that kubeadm advertises. Write it here if the kubelet has another --node-ip.
         - {name: NODE_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
         - {name: TWOK_CONFIG_DIR, value: /etc/twok/leader}
-        - {name: TWOK_HEALTH_LISTEN, value: ":7381"}
+        - {name: TWOK_HEALTH_LISTEN, value: "127.0.0.1:7381"} # ":7381" lets Prometheus reach it
         - {name: TWOK_CLIENT_URL, value: "https://[$(NODE_IP)]:2379"}
         - {name: TWOK_CLIENT_CERT, value: /etc/kubernetes/pki/etcd/healthcheck-client.crt}
         - {name: TWOK_CLIENT_KEY, value: /etc/kubernetes/pki/etcd/healthcheck-client.key}

@@ -21,7 +21,7 @@ machine:
             env:
               - {name: NODE_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
               - {name: TWOK_WEIGHT, value: "0"} # -1 at the witness
-              - {name: TWOK_HEALTH_LISTEN, value: ":7381"}
+              - {name: TWOK_HEALTH_LISTEN, value: "127.0.0.1:7381"} # ":7381" lets Prometheus reach it
               - {name: TWOK_METRICS_PORT, value: "2383"} # from Talos 1.14 on; harmless before
               - {name: TWOK_CLIENT_URL, value: "https://127.0.0.1:2379"}
               - {name: TWOK_CLIENT_CERT, value: /system/secrets/etcd/admin.crt}

@@ -42,7 +42,7 @@ machine:
               # When etcd exits, Talos stops the apiserver, controller manager and scheduler.
               - {name: TWOK_TAKEOVER, value: live}
               - {name: TWOK_DATA_DIR, value: /var/lib/etcd}
-              - {name: TWOK_HEALTH_LISTEN, value: ":7380"}
+              - {name: TWOK_HEALTH_LISTEN, value: "127.0.0.1:7380"} # ":7380" lets Prometheus reach it
               - {name: TWOK_ARBITER, value: "https://arbiter.example:7379/control-plane"}
               - {name: TWOK_ARBITER_CA_FILE, value: /etc/twok/ca.pem}
               - {name: TWOK_ARBITER_CERT_FILE, value: /system/secrets/etcd/admin.crt}

@@ -41,13 +41,13 @@ spec:
           env:
             - {name: TWOK_ENDPOINTS_NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
             - {name: TWOK_ENDPOINTS_CONFIG_DIR, value: /etc/twok/settings}
-            - {name: TWOK_ENDPOINTS_HEALTH_LISTEN, value: ":7382"}
+            - {name: TWOK_ENDPOINTS_HEALTH_LISTEN, value: "127.0.0.1:7382"} # ":7382" lets Prometheus reach it
           ports:
             - {name: health, containerPort: 7382}
           readinessProbe:
-            httpGet: {path: /readyz, port: 7382}
+            httpGet: {host: 127.0.0.1, path: /readyz, port: 7382}
           livenessProbe:
-            httpGet: {path: /livez, port: 7382}
+            httpGet: {host: 127.0.0.1, path: /livez, port: 7382}
             timeoutSeconds: 10
           volumeMounts:
             - {name: settings, mountPath: /etc/twok/settings, readOnly: true}

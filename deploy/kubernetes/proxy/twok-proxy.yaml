@@ -22,7 +22,7 @@ spec:
         - proxy
         - --servers=cp-a.example:6443,cp-b.example:6443,cp-c.example:6443
         - --listen=127.0.0.1:7445
-        - --health-listen=:7446 # for Prometheus; 127.0.0.1:7446 hides it
+        - --health-listen=127.0.0.1:7446 # :7446 lets Prometheus reach it
         - --cert=/var/lib/kubelet/pki/kubelet-client-current.pem
         - --ca=/etc/kubernetes/pki/ca.crt
         - --server-name=kubernetes

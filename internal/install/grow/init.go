@@ -67,7 +67,7 @@ func Init(ctx context.Context, o Options) (Result, error) {
 	}
 	// All clusters that began with etcd's default peer URL have the same IDs, so nothing but the name
 	// would keep two of them from using one record.
-	f.RecordName = "pair-" + arbiter.NewID()[:8]
+	f.RecordSuffix = "." + arbiter.NewID()[:8]
 	f.chooseToken(ctx, "")
 	return f.prepare(ctx)
 }

@@ -1,6 +1,7 @@
 package grow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"twok/internal/pair/agentreport"
 	"twok/internal/pair/bind"
 	"twok/internal/pair/maintain"
+	"twok/internal/pair/protection"
 	"twok/internal/ui"
 	"twok/walsurgery"
 )
@@ -68,8 +70,15 @@ func Join(ctx context.Context, o Options, url string) (Result, error) {
 	if err != nil || s.Print != nil {
 		return Result{}, err
 	}
-	if err := s.await(ctx, s.Wait, "both agents to be armed", s.bothAreArmed); err != nil {
-		return Result{}, ui.Hint(err, "see `twok status`")
+	var gap protection.Problem
+	err = s.await(ctx, s.Wait, "the pair to be protected", func(ctx context.Context) (err error) {
+		if gap, err = s.protectionGap(ctx); err == nil && gap.Cause != protection.None {
+			err = errors.New(ui.Printable(gap.What))
+		}
+		return err
+	})
+	if err != nil {
+		return Result{}, ui.Hint(err, cmp.Or(ui.Printable(gap.Remedy), "see `twok status`"))
 	}
 	return Result{State: "The pair is protected: either member can take over.", Changes: s.changes,
 		Next: []string{"Give your clients the proxy, or both members' addresses: docs/clients.md."}}, nil
@@ -256,18 +265,20 @@ func (s *second) bindFirst(ctx context.Context, register arbiter.Register) error
 	return err
 }
 
-func (s *second) bothAreArmed(ctx context.Context) error {
+func (s *second) protectionGap(ctx context.Context) (protection.Problem, error) {
 	if err := s.cluster.refresh(ctx); err != nil {
-		return err
+		return protection.Problem{}, err
+	}
+	if n := len(s.cluster.voters); n != 2 {
+		return protection.Problem{}, fmt.Errorf("the number of voters is %d", n)
 	}
 	reports, err := agentreport.Read(ctx, s.cluster)
-	if err != nil {
-		return err
-	}
-	for _, m := range s.cluster.voters {
-		if !reports[arbiter.FormatID(m.ID)].Armed {
-			return errors.New(ui.Printable(m.Name) + " is not armed")
+	var pair [2]protection.Member
+	for i, m := range s.cluster.voters {
+		pair[i].Name = m.Name
+		if report, found := reports[arbiter.FormatID(m.ID)]; found {
+			pair[i].Report = &report
 		}
 	}
-	return nil
+	return protection.Gap(pair[0], pair[1]), err
 }

@@ -202,6 +202,9 @@ func (a *Agent) startWorkers(running, lifetime context.Context) {
 		g.Go(func() { a.keepOffer(ctx) })
 		g.Go(func() { a.provokeSnapshots(ctx) })
 	}
+	if cfg.Mode == daemon.Enforce {
+		g.Go(func() { a.keepNonce(ctx) })
+	}
 	if cfg.Mode == daemon.Enforce && cfg.Former.URL != "" {
 		g.Go(func() { a.retireFormer(ctx) })
 	}

@@ -36,6 +36,7 @@ type Config struct {
 
 	Arbiter     arbiter.Register
 	ArbiterName string        // for status and log
+	Insecure    bool          // the arbiter's secret may cross the network without TLS
 	Former      stores.Former // has a record to retire
 	// Scratch opens an independent client of the probe's register, whose name is the record's name
 	// plus the suffix. Nil: the store is trusted without a probe.

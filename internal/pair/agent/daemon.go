@@ -162,9 +162,14 @@ func (d *Daemon) makeAgent(cfg Config) error {
 func (d *Daemon) complete(ctx context.Context, cfg Config) (Config, error) {
 	log := d.process.Log
 	onError := func(err error) { log.Warn("failed to reload the certificates", zap.Error(err)) }
+	if cfg.Insecure { // the stores take all that concerns credentials from the environment
+		if err := os.Setenv(stores.EnvInsecure, "true"); err != nil {
+			return cfg, err
+		}
+	}
 	store, err := stores.OpenFlag(cfg.ArbiterName, onError) // first, for it needs no etcd
-	if d.startsEtcd && errors.Is(err, fs.ErrNotExist) {
-		log.Error("etcd runs without protection until this file exists", zap.Error(err))
+	if d.startsEtcd && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, stores.ErrPlainText)) {
+		log.Error("etcd runs without protection until this is corrected", zap.Error(err))
 		store = stores.OpenLater(cfg.ArbiterName, onError)
 		err = nil
 	}

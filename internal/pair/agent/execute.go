@@ -210,6 +210,7 @@ type executor struct {
 	postmortem postmortem.Recorder
 	logLimit   logLimiter
 	hooks      executorHooks
+	lastRecord atomic.Pointer[arbiter.Record] // that was read
 
 	// section belongs to the site action that runs. There is one at a time, so it needs no lock. It is
 	// zero outside a critical section.

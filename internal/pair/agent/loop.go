@@ -195,6 +195,7 @@ func (l *loop) step(e failover.Event) []failover.Action {
 	}
 	a.publishStep(l.state, e, next, line, etcd)
 	a.publishStart(&l.state, &next)
+	a.poller.SetForgotten(next.IsForgotten())
 	l.calls.cancelObsolete(&l.state, &next, e)
 	if needsRecordRead(&l.state, &next) {
 		a.poller.RequestRecordRead()

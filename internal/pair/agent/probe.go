@@ -142,6 +142,7 @@ func (a *Agent) probe(ctx context.Context, suffix string) (probe.Report, error) 
 	return probe.Run(ctx, probe.Config{
 		Open:    func() (arbiter.Register, error) { return a.cfg().Scratch(suffix) },
 		Timeout: arbiterTimeout, RunID: arbiter.NewNonce(),
+		Consistent: stores.IsVouchedFor(a.cfg().ArbiterName),
 	})
 }
 

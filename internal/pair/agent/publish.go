@@ -68,6 +68,7 @@ func (a *Agent) nextStatus(s *failover.State, p etcdprocess.Process, now time.Ti
 		st = statusOf(s, p)
 		st.Mode = string(cfg.Mode)
 		st.ArbiterName = cfg.ArbiterName
+		st.Impaired = s.Obs.Impaired
 		st.Name = a.stateFile.Site().Name
 		st.Etcd.Error = a.poller.EtcdError()
 		st.Others = othersOf(a.stateFile.Site())

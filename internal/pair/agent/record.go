@@ -61,6 +61,7 @@ func (x *executor) readRecord(ctx context.Context, e *failover.Event) error {
 	e.Version = got.version
 	e.PauseOver = x.pause.expired(rec, time.Now())
 	x.hooks.onRecordRead(rec)
+	x.lastRecord.Store(&rec)
 	x.postmortem.OnRecordRead(rec)
 	e.Seen, err = x.stateFile.RecordGeneration(rec.ID, rec.Generation)
 	if err != nil {

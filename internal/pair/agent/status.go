@@ -50,7 +50,8 @@ type Status struct {
 	Weight int `json:"weight"`
 	// EitherFirst: see agentreport.Report.
 	EitherFirst  bool                 `json:"either_first,omitempty"`
-	Takeover     string               `json:"takeover"` // the setting: restart or live
+	Impaired     bool                 `json:"impaired,omitempty"` // likewise
+	Takeover     string               `json:"takeover"`           // the setting: restart or live
 	LastTakeover agentreport.Takeover `json:"last_takeover,omitzero"`
 
 	Version string `json:"version,omitempty"` // of twok

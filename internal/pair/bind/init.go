@@ -63,9 +63,6 @@ type Result struct {
 	Repaired   bool   `json:"repaired"` // in place of a record that could not be used any more
 	Token      bool   `json:"token_written"`
 	Before     string `json:"bound_before"` // the record ID that the data named; empty: none
-	// Retired says that the record in Options.Old is retired by now, and RetireErr why it is not.
-	Retired   bool  `json:"old_retired"`
-	RetireErr error `json:"-"`
 }
 
 // attempts is how often a write is tried if the record, the token or the term changes meanwhile.
@@ -83,10 +80,6 @@ func Init(ctx context.Context, o Options) (res Result, err error) {
 		if !errors.Is(err, arbiter.ErrConflict) && !pairEnded {
 			break
 		}
-	}
-	if err == nil && o.Old != nil {
-		named := func(string) bool { return true } // by the caller
-		res.Retired, res.RetireErr = Retire(ctx, o.Old, o.Register, res.RecordID, named)
 	}
 	return res, err
 }

@@ -11,14 +11,31 @@ import (
 	"twok/internal/pair/readback"
 )
 
-// Retire replaces the record that a pair has left by one that nobody can claim by, forced or not
-// (P3). The pair's token has to name presentID, the record in present. wasLeft says by its ID
-// whether another record of this cluster is one to retire.
-//
-// retired is false without an error if former holds nothing to retire.
-func Retire(ctx context.Context, former, present arbiter.Register,
-	presentID string, wasLeft func(id string) bool) (retired bool, err error) {
-	stored, version, err := former.Read(ctx)
+// QuietTime is for how long a record must stay unchanged before it is retired. A pair writes its
+// record once a minute, and a forced claim, which the retirement is to come before, waits for three.
+const QuietTime = 90 * time.Second
+
+// ErrInUse says that the record which a pair has left is still written. These members may be copies
+// of a pair that goes on with it.
+var ErrInUse = errors.New("somebody has written it since the move")
+
+// Retirement replaces the record that a pair has left by one that nobody can claim by, forced or
+// not, unless it has been written since the move (P3).
+type Retirement struct {
+	Former, Present arbiter.Register
+	PresentID       string // of the record in Present, which the pair's token has to name
+	// Nonces has, by ID, the nonce that each record had when it was last read before the move. Nil:
+	// the move is now.
+	Nonces map[string]string
+	// Quiet is how long the record is watched, because a pair that uses it may not have written yet.
+	Quiet time.Duration
+	// OnWatch, which may be nil, gets the time that is left of Quiet after each read.
+	OnWatch func(left time.Duration)
+}
+
+// Do returns false without an error if Former holds nothing to retire.
+func (r Retirement) Do(ctx context.Context) (retired bool, err error) {
+	stored, version, err := r.Former.Read(ctx)
 	if err != nil || !version.Exists() {
 		return false, err
 	}
@@ -26,7 +43,7 @@ func Retire(ctx context.Context, former, present arbiter.Register,
 	if err != nil {
 		return false, nil // nobody claims by it, and it may be somebody else's
 	}
-	now, err := readPresent(ctx, present, presentID)
+	now, err := readPresent(ctx, r.Present, r.PresentID)
 	switch {
 	case err != nil:
 		return false, err
@@ -34,8 +51,23 @@ func Retire(ctx context.Context, former, present arbiter.Register,
 		return false, nil
 	case failover.IsRetired(old):
 		return true, nil
-	case !wasLeft(old.ID):
+	case r.Nonces != nil && r.Nonces[old.ID] == "":
 		return false, nil
+	case r.Nonces != nil && r.Nonces[old.ID] != old.Nonce:
+		return false, ErrInUse
+	}
+	if r.OnWatch == nil {
+		r.OnWatch = func(time.Duration) {}
+	}
+	err = readback.Unchanged(ctx, r.Former, version, r.Quiet, r.OnWatch)
+	if errors.Is(err, readback.ErrChanged) {
+		err = ErrInUse
+	}
+	if err == nil { // the present record has gone on meanwhile
+		now, err = readPresent(ctx, r.Present, r.PresentID)
+	}
+	if err != nil {
+		return false, err
 	}
 	stamp := failover.Stamp{Nonce: arbiter.NewNonce(), Now: time.Now().UnixMilli()}
 	value, err := arbiter.Encode(failover.Retired(now, arbiter.NewID(), stamp))
@@ -46,7 +78,7 @@ func Retire(ctx context.Context, former, present arbiter.Register,
 		rec, err := arbiter.Decode(s.Value)
 		return err == nil && failover.IsRetired(rec)
 	}
-	_, err = readback.Write{From: version, Value: value, ShownBy: isRetired}.Do(ctx, former)
+	_, err = readback.Write{From: version, Value: value, ShownBy: isRetired}.Do(ctx, r.Former)
 	return err == nil, err
 }
 

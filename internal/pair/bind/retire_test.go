@@ -1,9 +1,13 @@
 package bind
 
 import (
+	"errors"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"twok/arbiter"
+	"twok/arbiter/arbitertest"
 	"twok/internal/pair/failover"
 	"twok/testing/lab"
 )
@@ -11,13 +15,19 @@ import (
 // A pair moves away and back. Only the record that it has left is ever retired.
 func TestMoveBackToARetiredKey(t *testing.T) {
 	b := start(t)
-	move := func(to, from string) Result {
+	type outcome struct {
+		Result
+		Retired bool
+	}
+	move := func(to, from string) (res outcome) {
 		t.Helper()
 		o := b.options(to)
 		o.Rebind, o.Old = true, b.register(from)
-		res, err := Init(b.WaitContext(), o)
-		if err != nil || res.RetireErr != nil || failover.IsRetired(b.record(to)) || b.token().RecordID != b.record(to).ID {
-			t.Fatalf("from %s to %s: %+v, %v", from, to, res, err)
+		var err, retireErr error
+		res.Result, err = Init(b.WaitContext(), o)
+		res.Retired, retireErr = Retirement{Former: o.Old, Present: o.Register, PresentID: res.RecordID}.Do(b.WaitContext())
+		if err != nil || retireErr != nil || failover.IsRetired(b.record(to)) || b.token().RecordID != b.record(to).ID {
+			t.Fatalf("from %s to %s: %+v, %v, %v", from, to, res, err, retireErr)
 		}
 		return res
 	}
@@ -43,8 +53,11 @@ func TestMoveBackToARetiredKey(t *testing.T) {
 	for key, cluster := range map[string]uint64{"unseen": tombstone.ClusterID, "foreign": tombstone.ClusterID + 1} {
 		rec := failover.Create(arbiter.NewID(), cluster, failover.Stamp{Nonce: "n", Now: 1})
 		b.store(key, rec)
-		wasLeft := func(string) bool { return key == "foreign" }
-		retired, err := Retire(b.WaitContext(), b.register(key), b.register("one"), back.RecordID, wasLeft)
+		r := Retirement{Former: b.register(key), Present: b.register("one"), PresentID: back.RecordID, Nonces: map[string]string{}}
+		if key == "foreign" {
+			r.Nonces[rec.ID] = rec.Nonce
+		}
+		retired, err := r.Do(b.WaitContext())
 		if retired || err != nil || b.record(key) != rec {
 			t.Errorf("%s: retired %t, %v", key, retired, err)
 		}
@@ -76,5 +89,40 @@ func TestInitAfterAMissedTakeover(t *testing.T) {
 	}
 	if again, err := Init(b.WaitContext(), o); err != nil || again.Created || again.Token {
 		t.Errorf("again: %+v, %v", again, err)
+	}
+}
+
+// Copies of a pair have moved, and the original goes on with the record (P3).
+func TestRecordInUseIsNotRetired(t *testing.T) {
+	for name, c := range map[string]struct {
+		lastRead  string
+		writtenIn time.Duration // zero: never again
+		want      error
+	}{
+		"it was left":                     {lastRead: "n"},
+		"written since, and now at rest":  {lastRead: "older", want: ErrInUse},
+		"written a minute after the move": {lastRead: "n", writtenIn: time.Minute, want: ErrInUse},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			former, present := arbitertest.NewMemory(), arbitertest.NewMemory()
+			put := func(m *arbitertest.Memory, id, nonce string) {
+				value, err := arbiter.Encode(failover.Create(id, 7, failover.Stamp{Nonce: nonce, Now: 1}))
+				if err != nil {
+					t.Error(err)
+				}
+				m.Put(value)
+			}
+			oldID, newID := arbiter.NewID(), arbiter.NewID()
+			put(former, oldID, "n")
+			put(present, newID, "n")
+			if c.writtenIn > 0 {
+				time.AfterFunc(c.writtenIn, func() { put(former, oldID, "later") })
+			}
+			retired, err := Retirement{Former: former.Client(), Present: present.Client(), PresentID: newID,
+				Nonces: map[string]string{oldID: c.lastRead}, Quiet: QuietTime}.Do(t.Context())
+			if !errors.Is(err, c.want) || retired != (c.want == nil) {
+				t.Errorf("%s: retired %t, %v", name, retired, err)
+			}
+		})
 	}
 }

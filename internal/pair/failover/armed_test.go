@@ -103,3 +103,18 @@ func TestRehearseNeedsTheTokenAndThePair(t *testing.T) {
 	same(t, "a third voter in the database", Rehearse(baseRecord(), three, &shown), DataUnchecked)
 	same(t, "without terms", Token{Generation: 3, Term: 5, EntryTerm: 6}.WithoutTerms(), Token{Generation: 3})
 }
+
+// The follower has stored a claim and dropped it, so the leader's token allows no takeover.
+//
+// Rules: P14.
+func TestLeaderReadsRecordWhenPeerAwaitsToken(t *testing.T) {
+	for why, reads := range map[Reason]bool{None: false, TokenPending: true} {
+		s := representative(Leading)
+		s.P.RecordBusy, s.P.RecordIdle, s.P.ConfirmInterval = 1, 600, 600
+		s.RecordAge = 1
+		obs := s.Obs
+		obs.PeerWhy = why
+		s, _ = Step(s, Event{Kind: Tick, Ticks: 1, Obs: obs})
+		same(t, "a read after "+why.String(), s.ArbiterAction == ReadRecord, reads)
+	}
+}

@@ -3,6 +3,7 @@ package failover
 import (
 	"cmp"
 	"math"
+	"slices"
 
 	"twok/arbiter"
 )
@@ -73,8 +74,16 @@ func Supersedes(rec *arbiter.Record, t Token, self uint64) bool {
 	if t.relationTo(rec) < elsewhere || !namesOtherThan(rec, self) {
 		return false
 	}
-	successor := t.Cluster == rec.ClusterID && WasUsed(*rec)
+	successor := t.Cluster == rec.ClusterID && WasUsed(*rec) && !wasLeftBy(rec, t, self)
 	return t.Generation < rec.Generation && (t.RecordID == rec.ID || successor)
+}
+
+// wasLeftBy says whether this member led by the record before it got its token. A record that was
+// made later begins above that token's generation.
+func wasLeftBy(rec *arbiter.Record, t Token, self uint64) bool {
+	return slices.ContainsFunc(rec.History[:rec.HistoryCount()], func(e arbiter.HistoryEntry) bool {
+		return e.Survivor == self && e.First <= t.Generation
+	})
 }
 
 // unseenGenerations is how many claims the other member is taken to have made at most, since this
@@ -113,6 +122,13 @@ func (s *State) RecordUseless() Reason {
 		return RecordElsewhere
 	}
 	return None
+}
+
+// IsForgotten says whether the store responds, and has no record of this member's pair any more, as
+// after twok arbiter forget.
+func (s *State) IsForgotten() bool {
+	why := s.RecordUseless()
+	return s.hasToken() && (why == RecordAbsent || why == RecordForeign || why == RecordElsewhere)
 }
 
 // IsSingle says whether this member leads a cluster that has never been a pair, and nothing else is

@@ -142,8 +142,8 @@ var reasonText = [numReasons]text{
 	RecordFuture: {"record-future",
 		"the record was written by a newer twok: upgrade this agent"},
 	RecordElsewhere: {"record-elsewhere", "the pair is bound to another record: point both agents " +
-		"to the same arbiter URL; after a move, run `twok service install agent --join` here too, " +
-		"unless the agent runs in a container"},
+		"to the same arbiter URL, the one that the pair was last moved to; after a move, run `twok " +
+		"service install agent --join` here too, unless the agent runs in a container"},
 	RecordOld: {"record-old", "the record is older than one seen before, so the store was rolled " +
 		"back: while the pair has a leader, run twok arbiter init --rebind with the same arbiter URL"},
 	StoreUntrusted: {"store-untrusted", "the store cannot be this pair's arbiter, because its " +
@@ -316,8 +316,9 @@ var reasonText = [numReasons]text{
 		"log, so the agent makes etcd take a snapshot first; if this persists, restart etcd while its " +
 		"agent runs in enforce mode: docs/tasks/raft-voters.md"},
 	SplitBrain: {"split-brain", "the other member leads alone too, by a newer record or claim, so " +
-		"this etcd stays stopped: give this agent the other agent's arbiter, and this member rejoins; " +
-		"to keep this member's data instead, see docs/tasks/split-brain.md"},
+		"this etcd stays stopped: it rejoins when both agents use the arbiter by which the other member " +
+		"leads, which is the newer one after a move; to keep this member's data instead, see " +
+		"docs/tasks/split-brain.md"},
 	StartWaits: {"start-waits", "this etcd would accept writes alone, so it starts when the record " +
 		"shows that the other member does not; if you are sure that the other member is down and has " +
 		"not taken over, run `twok allow-start` here"},

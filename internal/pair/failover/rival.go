@@ -11,10 +11,18 @@ type Title struct {
 	// Generation is the one in its agent's report, which only a survivor that the record names keeps
 	// up. Zero: there is no report.
 	Generation uint64
+	// Restored says that it leads a new cluster, which has the token from a snapshot of the pair.
+	Restored bool
+	// Forgotten says that its store responds without its record. Only its own agent knows that.
+	Forgotten bool
 }
 
 // Outranks says whether this member goes on, and the other one stops.
 func (t Title) Outranks(other Title) bool {
+	// While the record stands, it stops a restored cluster (P23). Without it, that is a rollback.
+	if t.Restored || other.Restored {
+		return !other.Restored && other.Forgotten
+	}
 	// A move raises the token's generation, and ends the record that the other token belongs to.
 	moved := 0
 	if t.Token.RecordID != other.Token.RecordID {

@@ -63,3 +63,24 @@ func TestNoTitleOutranksItself(t *testing.T) {
 	title := Title{Member: idA, Token: baseData().Token, Term: 5}
 	same(t, "it outranks itself", title.Outranks(title), false)
 }
+
+// Rules: P37.
+func TestRestoredClusterOutranksOnlyAForgottenSurvivor(t *testing.T) {
+	restored := Title{Member: idA, Token: baseData().Token, Term: 2, Restored: true}
+	survivor := Title{Member: idB, Token: baseData().Token, Term: 9}
+	for _, forgotten := range []bool{false, true} {
+		survivor.Forgotten = forgotten
+		same(t, "the survivor stops", restored.Outranks(survivor), forgotten)
+	}
+	survivor.Forgotten, restored.Forgotten = false, true
+	same(t, "the restored cluster stops", survivor.Outranks(restored), false)
+}
+
+// Rules: P16.
+func TestRecordThatAMemberHasLeftDoesNotStopIt(t *testing.T) {
+	rec := Force(recordOf(idA, "own"), arbiter.Member{ID: idB}, "", "", Stamp{Nonce: "order"})
+	moved := Token{Present: true, RecordID: "newer", Cluster: rec.ClusterID, Generation: rec.Generation - 1}
+	same(t, "after its move", Supersedes(&rec, moved, idA), false)
+	moved.Generation--
+	same(t, "with a token from before the record's claims", Supersedes(&rec, moved, idA), true)
+}

@@ -236,7 +236,7 @@ func (m *machine) onRecordRead() {
 		m.onRecordPreparing()
 	case Leaderless:
 		m.onRecordLeaderless()
-	case Lost:
+	case Lost, CatchingUp:
 		m.onRecordLost()
 	case Fenced:
 		m.onRecordFenced()

@@ -20,10 +20,11 @@ func (m *machine) stepFollowing() {
 }
 
 // pollInPair polls the record at the long interval while this member is armed, and otherwise at the
-// short one.
+// short one. The other agent's wait for a token counts too: it may have stored a claim and dropped
+// it, and then this member's token allows no takeover (P14).
 func (m *machine) pollInPair() {
 	s := &m.s
-	switch armed := s.whyNotArmed() == None; {
+	switch armed := s.whyNotArmed() == None && s.Obs.PeerWhy != TokenPending; {
 	case s.RecStatus == Unread:
 		m.pollRecord(0)
 	case armed && s.Phase == Following:

@@ -13,6 +13,7 @@ import (
 	"twok/arbiter"
 	etcdapi "twok/internal/etcd/api"
 	"twok/internal/pair/failover"
+	"twok/internal/pair/readback"
 )
 
 // WatchWindow is how long a record has to stay as it is, by the observer's own clock, before the
@@ -306,38 +307,14 @@ func (c Case) Alive(now time.Time) error {
 	return alive(errs)
 }
 
-// Watch reads the record until it has not changed for the time window, by the local clock (P20).
-// onRead is called after each read with the time that is left. Time during which the arbiter does
-// not answer is not counted.
+// Watch is [readback.Unchanged] for the record of this case.
 //
 // Errors: ErrAlive (it was written), ctx's.
 func (c Case) Watch(ctx context.Context, r arbiter.Register,
 	window time.Duration, onRead func(left time.Duration)) error {
-	const pollInterval = time.Second
-	left := window
-	last := time.Now()
-	t := time.NewTicker(pollInterval)
-	defer t.Stop()
-	for {
-		readCtx, cancel := context.WithTimeout(ctx, readTimeout)
-		_, v, err := r.Read(readCtx)
-		cancel()
-		now := time.Now()
-		if err == nil {
-			if v != c.Version {
-				return fmt.Errorf("%w: the record changed while it was being watched", ErrAlive)
-			}
-			left -= now.Sub(last)
-		}
-		last = now
-		onRead(max(left, 0))
-		if left <= 0 {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-t.C:
-		}
+	err := readback.Unchanged(ctx, r, c.Version, window, onRead)
+	if errors.Is(err, readback.ErrChanged) {
+		return fmt.Errorf("%w: %w", ErrAlive, err)
 	}
+	return err
 }

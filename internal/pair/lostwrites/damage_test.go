@@ -76,7 +76,7 @@ func TestDamaged(t *testing.T) {
 		was := files(t, dir)
 		l, err := Open(dir, copies, p.atFork())
 		if err == nil {
-			err = errors.Join(l.Script(io.Discard, true), l.Close())
+			err = errors.Join(l.Script(io.Discard, Replay{Conflicts: true, Leased: true}), l.Close())
 		}
 		if now := files(t, dir); now != was {
 			t.Fatalf("the directory changed:\n%s\n%s", was, now)
@@ -153,7 +153,7 @@ func TestDamaged(t *testing.T) {
 		p.Must(os.WriteFile(db(dir), b, 0o600))
 		l, err := Open(dir, copies, p.atFork())
 		if err == nil {
-			err = errors.Join(l.Script(io.Discard, true), l.Close())
+			err = errors.Join(l.Script(io.Discard, Replay{Conflicts: true, Leased: true}), l.Close())
 		}
 		if err != nil {
 			failed++

@@ -67,7 +67,9 @@
 //     database. Damage that leaves well-formed pages cannot be noticed.
 //  4. The script never overwrites what the cluster wrote since it was compared, because each
 //     transaction is guarded by the key's revision. twok's own keys are never replayed, and a key
-//     that may predate the fork only on request.
+//     that has a lease or may predate the fork only on request.
+//  5. The script replays a transaction whole or not at all (plan.go).
+//  6. Only the script's operations have values, unless Listing.ShowValues is set.
 //
 // Memory: some 200 bytes for each revision in the database, and the keys. Values stay on disk.
 package lostwrites

@@ -143,7 +143,7 @@ func keysOf(p *pair, c *clientv3.Client) map[string]string {
 func runScript(p *pair, l *Listing, overwrite bool) (string, error) {
 	p.Helper()
 	var script bytes.Buffer
-	p.Must(l.Script(&script, overwrite))
+	p.Must(l.Script(&script, Replay{Conflicts: overwrite, Leased: true}))
 	name := filepath.Join(p.TempDir(), "replay.sh")
 	p.Must(os.WriteFile(name, script.Bytes(), 0o700))
 	etcdctl, err := lab.Etcdctl(p.WaitContext(), "3.7", os.Stderr)

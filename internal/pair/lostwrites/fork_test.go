@@ -55,7 +55,7 @@ func (h truth) check(l *Listing, count *tally) error {
 		}
 	}
 	var script strings.Builder
-	if err := l.Script(&script, false); err != nil {
+	if err := l.Script(&script, Replay{}); err != nil {
 		return err
 	}
 	for _, m := range scriptWrites.FindAllStringSubmatch(script.String(), -1) {

@@ -70,7 +70,7 @@ type (
 		Version int64    `json:"version,omitempty"`
 		Lease   ui.HexID `json:"lease"`
 		Bytes   int      `json:"bytes"`
-		Value   []byte   `json:"value"`
+		Value   []byte   `json:"value,omitzero"`
 		Text    *string  `json:"value_text,omitempty"`
 		// Cut says that Value holds only the beginning of the value.
 		Cut bool `json:"cut,omitempty"`
@@ -127,7 +127,7 @@ func printableText(b []byte) *string {
 	return &s
 }
 
-func stateToJSON(s State) (stateJSON, error) {
+func (l *Listing) stateToJSON(s State) (stateJSON, error) {
 	out := stateJSON{Known: s.Known}
 	if !s.Exists {
 		return out, nil
@@ -137,9 +137,18 @@ func stateToJSON(s State) (stateJSON, error) {
 		return out, err
 	}
 	out.Is = &valueJSON{Mod: s.Mod, Create: s.Create, Version: s.Version,
-		Lease: ui.HexID(s.Lease),
-		Bytes: len(v), Value: v, Text: printableText(v)}
+		Lease: ui.HexID(s.Lease), Bytes: len(v)}
+	l.addValue(out.Is, v)
 	return out, nil
+}
+
+// addValue adds a value, or its beginning, if values were asked for.
+func (l *Listing) addValue(to *valueJSON, value []byte) {
+	if l.ShowValues {
+		to.Value = append([]byte{}, value...) // an empty value is shown too
+		to.Text = printableText(value)
+		to.Cut = len(value) < to.Bytes
+	}
 }
 
 // WriteJSON prints a [Report]. It writes the two long lists last, item by item, so that values need
@@ -173,10 +182,10 @@ func (l *Listing) WriteJSON(out io.Writer) error {
 	}
 	w := bufio.NewWriter(out) // keeps its first error
 	w.Write(bytes.TrimSuffix(head, []byte("\n}")))
-	if err := writeList(w, "changes", l.Changes, changeToJSON); err != nil {
+	if err := writeList(w, "changes", l.Changes, l.changeToJSON); err != nil {
 		return err
 	}
-	if err := writeList(w, "keys", l.Keys, keyToJSON); err != nil {
+	if err := writeList(w, "keys", l.Keys, l.keyToJSON); err != nil {
 		return err
 	}
 	w.WriteString("\n}\n")
@@ -209,33 +218,33 @@ func writeList[T, J any](w *bufio.Writer, name string, items []T,
 	return err
 }
 
-func changeToJSON(c Change) (changeJSON, error) {
+func (l *Listing) changeToJSON(c Change) (changeJSON, error) {
 	out := changeJSON{Revision: c.Revision, Sub: c.Sub, Index: c.Index, Op: "delete", Key: c.Key,
 		KeyText:   printableText(c.Key),
 		Certainty: c.Certainty.String(), MayPredateFork: c.MayPredateFork}
 	var err error
-	out.Old, err = stateToJSON(c.Old)
+	out.Old, err = l.stateToJSON(c.Old)
 	if err != nil || c.Delete {
 		return out, err
 	}
 	out.Op = "put"
-	n, err := stateToJSON(State{Known: true, Exists: true, Mod: c.Revision, Create: c.Create,
+	n, err := l.stateToJSON(State{Known: true, Exists: true, Mod: c.Revision, Create: c.Create,
 		Version: c.Version, Lease: c.Lease, Value: c.Value})
 	out.New = n.Is
 	return out, err
 }
 
-func keyToJSON(k Key) (keyJSON, error) {
+func (l *Listing) keyToJSON(k Key) (keyJSON, error) {
 	out := keyJSON{Key: k.Key, KeyText: printableText(k.Key), Changes: k.Changes,
 		Revision: k.Revision, Status: k.Status.String(),
 		Certainty: k.Certainty.String(), MayPredateFork: k.MayPredateFork,
 		Presumed: k.Presumed, Internal: k.Internal}
 	var err error
-	out.AtFork, err = stateToJSON(k.AtFork)
+	out.AtFork, err = l.stateToJSON(k.AtFork)
 	if err != nil {
 		return out, err
 	}
-	out.Lost, err = stateToJSON(k.Lost)
+	out.Lost, err = l.stateToJSON(k.Lost)
 	if err != nil {
 		return out, err
 	}
@@ -243,8 +252,8 @@ func keyToJSON(k Key) (keyJSON, error) {
 		out.Now = &stateJSON{Known: true}
 		if now.Exists {
 			out.Now.Is = &valueJSON{Mod: now.Mod, Create: now.Create, Lease: ui.HexID(now.Lease),
-				Bytes: now.Len, Value: now.Value,
-				Text: printableText(now.Value), Cut: len(now.Value) < now.Len}
+				Bytes: now.Len}
+			l.addValue(out.Now.Is, now.Value)
 		}
 	}
 	return out, nil

@@ -42,6 +42,8 @@ type Listing struct {
 	Unknown []Unknown
 	// Notes say what could not be determined, and why.
 	Notes []string
+	// ShowValues has the outputs include the values, which may be secrets, and not only their length.
+	ShowValues bool
 
 	d      *dir
 	madeBy map[int64]uint64 // the entry that made a revision, where that is known

@@ -25,6 +25,14 @@ func TestOutput(t *testing.T) {
 			{Key: []byte("\x00gone"), Changes: 1, Revision: 4, Status: Same, Lost: State{Known: true}},
 		}}
 	var table, text bytes.Buffer
+	if err := errors.Join(l.WriteTable(&table), l.WriteJSON(&table), l.Script(&table, Replay{})); err != nil {
+		t.Fatal(err)
+	}
+	if all := table.String(); strings.Contains(all, "shared") || strings.Contains(all, `"value`) || !strings.Contains(all, "(6 bytes)") {
+		t.Errorf("values were not asked for:\n%s", all)
+	}
+	table.Reset()
+	l.ShowValues = true
 	if err := errors.Join(l.WriteTable(&table), l.WriteJSON(&text)); err != nil {
 		t.Fatal(err)
 	}
@@ -62,11 +70,11 @@ func TestScriptLeavesWhatMayBeShared(t *testing.T) {
 		l := &Listing{Fork: Fork{Low: cmp.Or(c.lowest, 7)}, LowRevision: 2, HighRevision: 9, Keys: []Key{{Key: []byte("k"), Status: c.status,
 			MayPredateFork: c.mayPredate, Lost: State{Known: true, Exists: true}}}}
 		var script bytes.Buffer
-		if err := l.Script(&script, c.overwrite); err != nil {
+		if err := l.Script(&script, Replay{Conflicts: c.overwrite}); err != nil {
 			t.Fatal(err)
 		}
-		warns := strings.Contains(script.String(), "\necho 'keys that may predate")
-		if strings.Contains(script.String(), "\nwrite '") != c.written || warns == c.written {
+		warns := strings.Contains(script.String(), "\necho '1 keys were left out")
+		if strings.Contains(script.String(), "\nwrite 1 '") != c.written || warns == c.written {
 			t.Errorf("%+v:\n%s", c, &script)
 		}
 	}

@@ -29,7 +29,7 @@ func (p *pair) put(site string, keys ...string) {
 func (p *pair) expectReplay(what string, l *Listing, want ...string) {
 	p.Helper()
 	var script strings.Builder
-	p.Must(l.Script(&script, false))
+	p.Must(l.Script(&script, Replay{}))
 	var got []string
 	for _, m := range scriptWrites.FindAllStringSubmatch(script.String(), -1) {
 		got = append(got, m[1])

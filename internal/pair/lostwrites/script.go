@@ -4,28 +4,25 @@ import (
 	"bufio"
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"strings"
 )
 
-// Script writes a shell script for people to review and to run: one etcdctl transaction for each
-// key, which brings the key to where this history left it.
+// Script writes a shell script for people to review and to run. It brings each key to where this
+// history left it, with one etcdctl transaction for each group of keys that were changed together.
 //
-// Each transaction is guarded: it holds only if the key's mod revision is still the one in the
+// Each transaction is guarded: it holds only if the mod revision of each key is still the one in the
 // comment above it (or, without Compare, the one at the fork), so nothing that the cluster wrote
-// meanwhile is overwritten; what is refused is reported and counted. Keys that the other history
-// has written since the fork are comments, unless overwrite is set. So are keys that may predate
-// the fork, because no guard could keep the script from bringing back what the other history has
-// deleted. Leases are granted anew with their old TTL, and expire unless somebody learns the new
-// IDs and keeps them alive.
+// meanwhile is overwritten; what is refused is reported and counted. A transaction is a comment if
+// r does not allow one of its keys. Leases are granted anew with their old TTL, and expire unless
+// somebody learns the new IDs and keeps them alive.
 //
 // The form: etcdctl txn reads its operations from standard input, where a key and a value in double
 // quotes are Go strings. All bytes but letters, digits and harmless punctuation are written as
 // \xHH, so that neither the shell nor etcdctl finds anything to interpret: NUL, newlines and
 // quotes. "--" ends the flags, for keys that begin with a dash. No value stands on a command line
 // of a process, whose length is limited.
-func (l *Listing) Script(w io.Writer, overwrite bool) error {
+func (l *Listing) Script(w io.Writer, r Replay) error {
 	b := bufio.NewWriter(w) // keeps its first error
 	p := func(format string, args ...any) { fmt.Fprintf(b, format+"\n", args...) }
 	p("#!/bin/sh")
@@ -35,8 +32,7 @@ func (l *Listing) Script(w io.Writer, overwrite bool) error {
 	p("# Read it before you run it. It needs etcdctl 3.5 or later; " +
 		"the endpoints and credentials come from etcdctl's own")
 	p("# environment: ETCDCTL_ENDPOINTS, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER.")
-	p("# Exit codes: 0 all done, 3 some keys were written in the meantime and skipped, " +
-		"1 etcdctl failed.")
+	p("# Exit codes: 0 all done, 3 etcd refused some transactions, 1 etcdctl failed.")
 	for _, n := range l.Notes {
 		p("# NOTE: %s", oneLine(n))
 	}
@@ -46,34 +42,28 @@ func (l *Listing) Script(w io.Writer, overwrite bool) error {
 		if le.TTL <= 0 {
 			continue
 		}
-		hash := "#" // for lines that are comments themselves
-		for _, k := range l.Keys {
-			if k.Lost.Exists && k.Lost.Lease == le.ID && l.replays(&k, overwrite) {
-				hash = ""
-			}
-		}
 		name := fmt.Sprintf("lease_%016x", uint64(le.ID))
 		leases[le.ID] = name
 		p("# Lease %016x had a TTL of %d s. Its keys expire unless a client keeps the new lease alive.",
 			uint64(le.ID), le.TTL)
-		p("%s%s=$(grant %d) || exit 1", hash, name, le.TTL)
+		p("%s%s=$(grant %d) || exit 1", map[bool]string{false: "#"}[r.Leased], name, le.TTL)
 		p("")
 	}
-	for i := range l.Keys {
-		if err := l.writeKey(b, &l.Keys[i], leases, overwrite); err != nil {
+	leftOut := 0
+	for _, keys := range l.transactions() {
+		n, err := l.writeTransaction(b, keys, leases, r)
+		if err != nil {
 			return err
 		}
+		leftOut += n
 	}
 	for _, e := range l.Events {
 		if e.Kind == "auth" {
 			p("# NOT REPLAYED: entry %d, auth, %s", e.Index, oneLine(e.Detail))
 		}
 	}
-	isLeftOut := func(k Key) bool {
-		return k.MayPredateFork && !k.Internal && k.Status != Same && !l.replays(&k, overwrite)
-	}
-	if slices.ContainsFunc(l.Keys, isLeftOut) {
-		p("echo 'keys that may predate the fork were not written: see the comments in this script' >&2")
+	if leftOut > 0 {
+		p("echo '%d keys were left out: see NOT REPLAYED in this script' >&2", leftOut)
 	}
 	p("finish")
 	return b.Flush()
@@ -85,20 +75,28 @@ unset ETCDCTL_API
 written=0
 skipped=0
 
-# write COMPARE OPERATION [COMPARE]: in one transaction.
+# write KEYS COMPARE... '' OPERATION...: in one transaction. No message shows an operation, which has
+# a value.
 write() {
-	reply=$(printf '%s\n' "$1" ${3:+"$3"} '' "$2" '' '' |
-		"${ETCDCTL:-etcdctl}" --write-out=simple txn) || {
-		printf 'failed: %.200s\n%d keys were written before\n' "$2" "$written" >&2
-		exit 1
-	}
+	keys=$1
+	shift
+	reply=$(printf '%s\n' "$@" '' '' | "${ETCDCTL:-etcdctl}" --write-out=simple txn 2>&1)
 	case $reply in
-	SUCCESS*) written=$((written + 1)) ;;
+	*SUCCESS*)
+		written=$((written + keys))
+		return
+		;;
+	*FAILURE*) why='written meanwhile' ;;
+	*'too many operations'* | *'too large'* | *'larger than max'*)
+		why="too large for etcd's --max-txn-ops or --max-request-bytes"
+		;;
 	*)
-		skipped=$((skipped + 1))
-		printf 'left as it is, written meanwhile: %.200s\n' "$2" >&2
+		printf 'failed: %.200s\n%.1000s\n%d keys were written before\n' "$1" "$reply" "$written" >&2
+		exit 1
 		;;
 	esac
+	skipped=$((skipped + keys))
+	printf 'left as it is, %s: the transaction with %.200s\n' "$why" "$1" >&2
 }
 
 # grant TTL: prints the ID of a new lease.
@@ -116,17 +114,62 @@ finish() {
 
 `
 
-// replays says whether the script writes the key. Without a lowest fork the uncertain keys are the
-// whole database, and to overwrite with those would undo all that the other history has done.
-func (l *Listing) replays(k *Key, overwrite bool) bool {
-	if k.MayPredateFork && l.Fork.Low == 1 {
-		return false
+// writeTransaction returns the number of keys that it leaves out.
+func (l *Listing) writeTransaction(b *bufio.Writer, keys []*Key, leases map[int64]string, r Replay,
+) (leftOut int, _ error) {
+	var guards, operations []string
+	obstacle := ""
+	for _, k := range keys {
+		if err := l.describeKey(b, k, leases); err != nil {
+			return 0, err
+		}
+		guards = append(guards, fmt.Sprintf("mod(%s) %s", quote(k.Key), l.guard(k)))
+		if k.Now == nil && !k.AtFork.Known && k.Lost.Exists && k.Lost.Create <= l.HighRevision {
+			// A key that the other history has deleted would pass the guard, with mod revision 0.
+			guards = append(guards, fmt.Sprintf(`create(%s) = "%d"`, quote(k.Key), k.Lost.Create))
+		}
+		if why := l.whyLeftOut(k, r); why != "" && obstacle == "" {
+			obstacle = show(k.Key, len(k.Key), 100) + " " + why
+		}
+		if k.Status == Same {
+			continue
+		}
+		op, err := operation(k, leases)
+		if err != nil {
+			return 0, err
+		}
+		operations = append(operations, op)
 	}
-	mayConflict := k.Status == Superseded || k.MayPredateFork
-	return !k.Internal && k.Status != Same && (!mayConflict || overwrite)
+	if len(operations) == 0 {
+		b.WriteString("# nothing to do\n\n")
+		return 0, nil
+	}
+	if obstacle != "" {
+		leftOut = len(operations)
+		fmt.Fprintf(b, "# NOT REPLAYED: %s; to write it anyway, uncomment the next line\n#", obstacle)
+	}
+	fmt.Fprintf(b, "write %d '%s' '' '%s'\n\n", len(operations), strings.Join(guards, "' '"),
+		strings.Join(operations, "' '"))
+	return leftOut, nil
 }
 
-func (l *Listing) writeKey(b *bufio.Writer, k *Key, leases map[int64]string, overwrite bool) error {
+// operation is the line of etcdctl txn that brings a key back, for single quotes of a shell.
+func operation(k *Key, leases map[int64]string) (string, error) {
+	if !k.Lost.Exists {
+		return "del -- " + quote(k.Key), nil
+	}
+	v, err := k.Lost.Value.Bytes()
+	if err != nil {
+		return "", fmt.Errorf("value of %.80q: %w", k.Key, err)
+	}
+	lease := ""
+	if name, ok := leases[k.Lost.Lease]; ok {
+		lease = "--lease='\"$" + name + "\"' "
+	}
+	return "put " + lease + "-- " + quote(k.Key) + " " + quote(v), nil
+}
+
+func (l *Listing) describeKey(b *bufio.Writer, k *Key, leases map[int64]string) error {
 	p := func(format string, args ...any) { fmt.Fprintf(b, format+"\n", args...) }
 	p("# %s, revision %d, %s%s", show(k.Key, len(k.Key), 100), k.Revision, k.Certainty,
 		map[bool]string{true: ", may predate the fork"}[k.MayPredateFork])
@@ -136,11 +179,11 @@ func (l *Listing) writeKey(b *bufio.Writer, k *Key, leases map[int64]string, ove
 		if err != nil {
 			return err
 		}
-		was = "at the fork: " + describe(k.AtFork.Exists, k.AtFork.Mod, v, len(v))
+		was = "at the fork: " + l.describe(k.AtFork.Exists, k.AtFork.Mod, v, len(v))
 	}
 	p("#   %s", was)
 	if k.Now != nil {
-		now := describe(k.Now.Exists, k.Now.Mod, k.Now.Value, k.Now.Len)
+		now := l.describe(k.Now.Exists, k.Now.Mod, k.Now.Value, k.Now.Len)
 		word := map[Status]string{
 			Lost: "not written since the fork", Same: "the same",
 			Superseded: "CONFLICT: it differs, and the survivor's history has written the key " +
@@ -148,41 +191,9 @@ func (l *Listing) writeKey(b *bufio.Writer, k *Key, leases map[int64]string, ove
 		}[k.Status]
 		p("#   at the endpoints: %s: %s", now, word)
 	}
-	op := "del -- " + quote(k.Key)
-	if k.Lost.Exists {
-		v, err := k.Lost.Value.Bytes()
-		if err != nil {
-			return fmt.Errorf("value of %.80q: %w", k.Key, err)
-		}
-		lease := ""
-		if name, ok := leases[k.Lost.Lease]; ok {
-			lease = "--lease='\"$" + name + "\"' "
-		} else if k.Lost.Lease != 0 {
-			p("#   its lease %016x is no longer known: the key is written without one",
-				uint64(k.Lost.Lease))
-		}
-		op = "put " + lease + "-- " + quote(k.Key) + " " + quote(v)
+	if _, known := leases[k.Lost.Lease]; k.Lost.Lease != 0 && !known {
+		p("#   its lease %016x is no longer known: the key would have none", uint64(k.Lost.Lease))
 	}
-	line := fmt.Sprintf("write 'mod(%s) %s' '%s'", quote(k.Key), l.guard(k), op)
-	if k.Now == nil && !k.AtFork.Known && k.Lost.Exists && k.Lost.Create <= l.HighRevision {
-		// A key that the other history has deleted would pass the guard, with mod revision 0.
-		line += fmt.Sprintf(` 'create(%s) = "%d"'`, quote(k.Key), k.Lost.Create)
-	}
-	switch {
-	case k.Internal:
-		p("#   twok's own, not replayed")
-	case k.Status == Same:
-		p("#   nothing to do")
-	case !l.replays(k, overwrite) && k.MayPredateFork && k.Now == nil:
-		p("#   to find out whether it is lost, list again with --endpoints; or uncomment the next line")
-		p("#%s", line)
-	case !l.replays(k, overwrite):
-		p("#   to overwrite it, uncomment the next line")
-		p("#%s", line)
-	default:
-		p("%s", line)
-	}
-	p("")
 	return nil
 }
 
@@ -206,11 +217,11 @@ func show(b []byte, length, n int) string {
 	return fmt.Sprintf("%s… (%d bytes)", strconv.Quote(string(b[:n])), length)
 }
 
-func describe(exists bool, mod int64, value []byte, length int) string {
+func (l *Listing) describe(exists bool, mod int64, value []byte, length int) string {
 	if !exists {
 		return "no such key"
 	}
-	return fmt.Sprintf("mod revision %d, %s", mod, show(value, length, 60))
+	return fmt.Sprintf("mod revision %d, %s", mod, l.showValue(value, length, 60))
 }
 
 // quote writes bytes as a Go string within double quotes that holds no quote, backslash but its

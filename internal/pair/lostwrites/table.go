@@ -56,7 +56,7 @@ func (l *Listing) WriteTable(out io.Writer) error {
 		fmt.Fprintf(w, "\nREVISION\tENTRY\tKEY\tOLD\tNEW\tLEASE\tCOMMITTED\tNOW\n")
 	}
 	for _, c := range l.Changes {
-		old, err := cell(c.Old)
+		old, err := l.cell(c.Old)
 		if err != nil {
 			return err
 		}
@@ -65,7 +65,7 @@ func (l *Listing) WriteTable(out io.Writer) error {
 		entry := "-"
 		value := "(deleted)"
 		if !c.Delete {
-			value, err = cell(State{Known: true, Exists: true, Value: c.Value})
+			value, err = l.cell(State{Known: true, Exists: true, Value: c.Value})
 			if err != nil {
 				return err
 			}
@@ -112,7 +112,7 @@ func committed(c Certainty, mayPredateFork bool) string {
 }
 
 // cell is a state in few words.
-func cell(s State) (string, error) {
+func (l *Listing) cell(s State) (string, error) {
 	switch {
 	case !s.Known:
 		return "(not known)", nil
@@ -120,5 +120,13 @@ func cell(s State) (string, error) {
 		return "(none)", nil
 	}
 	v, err := s.Value.Bytes()
-	return show(v, len(v), 40), err
+	return l.showValue(v, len(v), 40), err
+}
+
+// showValue is show, if values were asked for.
+func (l *Listing) showValue(b []byte, length, n int) string {
+	if !l.ShowValues {
+		return fmt.Sprintf("(%d bytes)", length)
+	}
+	return show(b, length, n)
 }

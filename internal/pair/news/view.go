@@ -7,6 +7,7 @@ import (
 
 	"twok/internal/pair/agentreport"
 	"twok/internal/pair/failover"
+	"twok/internal/pair/protection"
 )
 
 // View is what an agent knows at one moment.
@@ -33,32 +34,16 @@ func (v View) Protected() bool { return v.problem() == "" }
 
 // problem completes "not protected, because". It is empty for a protected pair.
 func (v View) problem() string {
-	other := cmp.Or(v.OtherName, "the other member")
+	gap := protection.Gap(protection.Member{Name: v.name(), Report: &v.Own},
+		protection.Member{Name: cmp.Or(v.OtherName, "the other member"), Report: v.Other})
 	switch {
-	case v.Own.LostWrites.Is():
-		return "writes of " + v.name() + " may be lost"
+	case gap.Cause != protection.NotArmed:
 	case v.phase() == failover.Alone && v.Own.Why() == failover.OnlyCopy:
 		return v.name() + " is still alone, with the only copy of the newest writes"
 	case v.phase() == failover.Leaderless:
 		return fmt.Sprintf("%s has no leader and accepts no writes (%s)", v.name(), v.Own.Reason)
-	case !v.Own.Armed:
-		return notArmed(v.name(), v.Own)
-	case v.Other == nil, v.Other.Generation != v.Own.Generation:
-		return "the agent of " + other + " does not report that it is armed"
-	case v.Other.LostWrites.Is():
-		return "writes of " + other + " may be lost"
-	case !v.Other.Armed:
-		return notArmed(other, *v.Other)
 	}
-	return ""
-}
-
-func notArmed(name string, r agentreport.Report) string {
-	why := r.Reason
-	if why == failover.None.String() { // it is in a step of a claim or a rejoin
-		why = r.Role
-	}
-	return fmt.Sprintf("%s is not armed (%s)", name, why)
+	return gap.What
 }
 
 func (v View) name() string { return cmp.Or(v.Name, "this member") }

@@ -36,6 +36,8 @@ type Poller struct {
 	// from the last tick that had it.
 	contact bool
 	readNow bool // see RequestRecordRead
+
+	forgotten atomic.Bool // see SetForgotten
 	// binaryVersion is the minor version of the binary that the next start runs. It overrides the
 	// version that etcd reports. Zero: not known.
 	binaryVersion uint32

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
@@ -126,7 +125,7 @@ func (p *Poller) compareTitles(ctx context.Context,
 		if err != nil {
 			return failover.Title{}, err
 		}
-		title, err := titleOf(ctx, c, voter.ID, o.Cluster)
+		title, err := titleOf(ctx, c, voter.ID, o)
 		return title, errors.Join(err, closer.Close())
 	}
 	theirs, _, err := etcdapi.First(ctx, etcdapi.Dialable(voter.ClientURLs, voter.PeerURLs), askOther)
@@ -134,34 +133,35 @@ func (p *Poller) compareTitles(ctx context.Context,
 		return v, err
 	}
 	p.RequestRecordRead()
-	mine, err := titleOf(ctx, p.cfg.Local, o.Member, o.Cluster)
+	mine, err := titleOf(ctx, p.cfg.Local, o.Member, o)
+	mine.Forgotten = p.forgotten.Load()
 	if err != nil || mine.Member == 0 || !theirs.Outranks(mine) {
 		return v, err
 	}
 	return statefile.Outranked{Member: mine.Member, Term: mine.Term,
-		SameRecord: mine.Token.RecordID == theirs.Token.RecordID}, nil
+		SameRecord: mine.Token.RecordID == theirs.Token.RecordID && !theirs.Restored}, nil
 }
 
-// titleOf returns the zero value unless this member of this cluster answers, leads, and has been in
-// the pair. A cluster that was founded at a site of the pair has no title (P23).
-func titleOf(ctx context.Context, c Client, member, cluster uint64) (failover.Title, error) {
+// SetForgotten says whether the store responds, and no longer has the record of the pair token.
+func (p *Poller) SetForgotten(is bool) { p.forgotten.Store(is) }
+
+// titleOf returns the zero value unless this member answers, leads, and has the data of the pair that
+// own belongs to. A cluster that was founded on an empty disk has no title (P23).
+func titleOf(ctx context.Context, c Client, member uint64, own *failover.Obs,
+) (failover.Title, error) {
 	st, err := c.Status(ctx)
-	if err != nil || !isLeader(st, member, cluster) {
+	if err != nil || st.Header.MemberId != member || st.Leader != member {
 		return failover.Title{}, err
 	}
 	get, err := c.Get(ctx, pairtoken.Key, clientv3.WithSerializable())
 	if err != nil {
 		return failover.Title{}, wrapKey(err)
 	}
-	token := pairtoken.OfThisCluster(get)
-	if !token.Present {
+	token := pairtoken.Stored(get)
+	if !token.Present || !token.Bad && token.Cluster != own.Cluster {
 		return failover.Title{}, nil
 	}
 	report, _, err := agentreport.ReadLocal(ctx, c, arbiter.FormatID(member))
 	return failover.Title{Member: member, Token: token, Term: st.RaftTerm,
-		Generation: report.Generation}, err
-}
-
-func isLeader(st *pb.StatusResponse, member, cluster uint64) bool {
-	return st.Header.ClusterId == cluster && st.Header.MemberId == member && st.Leader == member
+		Generation: report.Generation, Restored: !pairtoken.OfThisCluster(get).Present}, err
 }

@@ -22,14 +22,9 @@ func checkArbiterProbe(f *Facts) check.Result {
 		return refuse(a.Report.Problem.Remedy, "store-untrusted: %s", a.Report.Problem)
 	}
 	advice := a.Report.ExpiryAdvice(f.Now)
-	for _, x := range a.Report.Advice {
-		if f.Running {
-			x.Remedy += "; the agent checks the store again only when it restarts"
-		}
-		// A running agent only logs the rest, because it cannot see a lifecycle rule that settles it.
-		if x.Unsafe || !f.Running {
-			advice = append(advice, x)
-		}
+	// A running agent only logs the rest, because it cannot see a lifecycle rule that settles it.
+	if !f.Running {
+		advice = append(advice, a.Report.Advice...)
 	}
 	if len(advice) > 0 {
 		var what, remedies []string

@@ -1,7 +1,6 @@
 package preflight
 
 import (
-	"strings"
 	"testing"
 
 	"twok/arbiter"
@@ -20,14 +19,5 @@ func TestAdviceOfTheProbe(t *testing.T) {
 		if r := checkArbiterProbe(f); r.State == check.Refused || (r.State != check.OK) != c.warns {
 			t.Errorf("%+v: %+v", c, r)
 		}
-	}
-}
-
-func TestARunningAgentWarnsOfAnUnsafeStore(t *testing.T) {
-	f := fit()
-	f.Running = true
-	f.Arbiter.Report.Advice = []arbiter.Advice{{What: "replicated", Unsafe: true}}
-	if r := checkArbiterProbe(f); r.State != check.Warning || !strings.Contains(r.Remedy, "when it restarts") {
-		t.Errorf("%+v", r)
 	}
 }

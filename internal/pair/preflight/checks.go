@@ -149,13 +149,13 @@ var checks = []Check{
 	{Name: "arbiter-probe", evaluate: checkArbiterProbe, Is: UsesArbiter | RepeatsReason, cause: 7,
 		Meaning: "the store's compare-and-swap is atomic, " +
 			"as far as a probe can tell (`store-untrusted`, `store-not-tried`). " +
-			"Possible replication and a SAS that expires within 30 days are warnings; " +
-			"with `--check`, so are old versions and a session token",
+			"A store that [may be unsafe](arbiters/README.md#unsafe-stores) fails. A SAS that expires " +
+			"within 30 days is a warning; with `--check`, so are old versions and a session token",
 		Remedy: "run twok arbiter probe to see what the store does"},
-	{Name: "arbiter-circular", evaluate: checkArbiterCircular, Is: RepeatsReason,
+	{Name: "arbiter-circular", evaluate: checkArbiterCircular, Is: RepeatsReason | WarningUnprotects,
 		needs: bothStores, cause: 8,
 		Meaning: "the store does not depend on the pair itself; " +
-			"a store on the host of one member is a warning",
+			"with a store on the host of one member the agents are armed, but the pair is not protected",
 		Remedy: "put the record in a store at a third site that does not depend on this pair"},
 	{Name: "arbiter-certificate", evaluate: checkArbiterCertificate, needs: theArbitersChain,
 		Meaning: "the certificate of an `https` arbiter and its CA are valid for the next 30 days",

@@ -20,6 +20,7 @@ const (
 	CoreMeasures                         // the core tests the same, right before it needs it
 	WarnsOfNewStart                      // its warning makes the member claim second (P20)
 	Urgent                               // its warning can mean two writers
+	WarningUnprotects                    // its warning means that the loss of a site stops the writes
 	SetByDropIn                          // passes once etcd's unit has twok's drop-in
 	RefusedUntilDropIn                   // at most warns once etcd's unit has that drop-in
 	SetByExistingState                   // passes once etcd runs with --initial-cluster-state existing

@@ -11,8 +11,7 @@ import (
 
 // Untested is what no probe can see.
 const Untested = "durability: a store that forgets a write when it loses power passes too, " +
-	"and can lose your data. SeaweedFS does so unless it has fs.configure -fsync; " +
-	"see docs/arbiters/README.md#durability"
+	"and can lose your data; see docs/arbiters/README.md#durability"
 
 // expiryNotice is how long before their expiry credentials are warned of, as certificates are.
 const expiryNotice = 30 * 24 * time.Hour
@@ -33,25 +32,34 @@ func (r Report) ExpiryAdvice(now time.Time) []arbiter.Advice {
 		Remedy: "give the agents a new one: docs/arbiters/azure.md#change-the-credentials"}}
 }
 
-// advise adds what the first client has learnt, which has made the sequential writes. A failure
-// here is only a warning, because the store has passed.
-func (p *prober) advise(ctx context.Context, rep *Report) {
+// advise adds what the first client has learnt, which has made the sequential writes. A store whose
+// advice cannot be had has not passed, because that may hide an unsafe setting.
+func (p *prober) advise(ctx context.Context, rep *Report) error {
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.Timeout)
 	defer cancel()
-	var adviceErr, expiryErr error
 	if r, ok := p.opened[0].(arbiter.Adviser); ok {
-		rep.Advice, adviceErr = r.Advice(ctx)
+		advice, err := r.Advice(ctx)
+		if err != nil && !p.cfg.Consistent {
+			return fmt.Errorf("probe %v: %w", r, err)
+		}
+		for _, a := range advice {
+			switch {
+			case !a.Unsafe:
+				rep.Advice = append(rep.Advice, a)
+			case !p.cfg.Consistent:
+				rep.Problem = &Problem{Fault: Unsafe, What: a.What, Remedy: a.Remedy + "; " + remedies[Unsafe]}
+			}
+		}
 	}
 	if r, ok := p.opened[0].(Expiring); ok {
 		rep.Credentials = r
-		rep.CredentialsExpiry, expiryErr = r.CredentialsExpiry()
+		var err error
+		if rep.CredentialsExpiry, err = r.CredentialsExpiry(); err != nil {
+			rep.Warnings = append(rep.Warnings, fmt.Sprintf("not checked: %v", err))
+		}
 	}
 	for _, a := range slices.Concat(rep.ExpiryAdvice(time.Now()), rep.Advice) {
 		rep.Warnings = append(rep.Warnings, a.What+"; "+a.Remedy)
 	}
-	for _, err := range []error{adviceErr, expiryErr} {
-		if err != nil {
-			rep.Warnings = append(rep.Warnings, fmt.Sprintf("not checked: %v", err))
-		}
-	}
+	return nil
 }

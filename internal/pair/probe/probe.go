@@ -26,6 +26,8 @@ type Config struct {
 	Timeout time.Duration // of a call; default 10 s
 	// ClaimAfter is the agents' setting. A store too slow for it is a warning. Zero: none.
 	ClaimAfter time.Duration
+	// Consistent says that a person vouches for a store that may be unsafe.
+	Consistent bool
 	// RunID distinguishes this probe's values from another one's: a fresh nonce.
 	RunID string
 }
@@ -63,7 +65,7 @@ func Run(ctx context.Context, cfg Config) (rep Report, err error) {
 		rep.WriteInterval = p.writeInterval
 		rep.Untested = Untested
 		if err == nil && rep.Problem == nil {
-			p.advise(ctx, &rep)
+			err = p.advise(ctx, &rep)
 		}
 		err = errors.Join(err, p.close())
 	}()

@@ -33,9 +33,12 @@ const (
 	Vanishes       Fault = "vanishes"        // the value was there and a read says that there is none
 	FalseConflict  Fault = "false-conflict"  // "changed" was the answer, and nothing had changed
 	DropsWrites    Fault = "drops-writes"    // success was the answer, and nothing was stored
+	Unsafe         Fault = "unsafe-store"    // it is of a kind that can lose a claim
 )
 
 var remedies = map[Fault]string{
+	Unsafe: "only if you know that it syncs each write, and that both sites always reach the same " +
+		"copy, add the parameter consistent=true to its URL",
 	IgnoresAbsence: "the store, or a proxy in front of it, ignores If-None-Match or its equivalent: " +
 		"use a version or a store that honors conditional writes",
 	IgnoresVersion: "the store, or a proxy in front of it, ignores If-Match or its equivalent: " +

@@ -49,6 +49,8 @@ type savedState struct {
 	Seen map[string]uint64 `json:"generations_seen"`
 	Site Site              `json:"site"`
 
+	Nonces map[string]string `json:"nonces_seen,omitempty"` // of each record, at its last read (P3)
+
 	Probed   string `json:"arbiter_probed,omitempty"` // the arbiter whose store last passed its probe
 	ProbedAs uint64 `json:"probed_as,omitempty"`      // the member ID in that scratch register's name
 
@@ -198,6 +200,26 @@ func (m *File) RecordGeneration(id string, generation uint64) (before uint64, er
 		return true
 	})
 	return before, err
+}
+
+// NoncesSeen returns what RecordNonce was given last for each record. It is not nil.
+func (m *File) NoncesSeen() map[string]string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	nonces := map[string]string{}
+	maps.Copy(nonces, m.data.Nonces)
+	return nonces
+}
+
+// RecordNonce saves the nonce that a record has now.
+func (m *File) RecordNonce(id, nonce string) error {
+	nonces := m.NoncesSeen()
+	nonces[id] = nonce
+	return m.update(func(d *savedState) bool {
+		changed := d.Nonces[id] != nonce
+		d.Nonces = nonces
+		return changed
+	})
 }
 
 // Site returns what is known of both members. The caller must not change its slices.

@@ -57,6 +57,7 @@ connection string. Without it AZURE_STORAGE_SAS_TOKEN, AZURE_STORAGE_KEY or
 AZURE_STORAGE_CONNECTION_STRING is used. For gs that file, or else the one in
 ` + envGoogle + `, is a service account's key.
 
+Beyond loopback, a password or token is sent without TLS only with ` + EnvInsecure + `=true.
 s3, azblob and gs use HTTPS_PROXY. https does so only with ` + envUseProxy + `=true.`
 
 // credentialError is an error in how the credentials are given, and not in the URL's form.
@@ -99,10 +100,11 @@ func Normalize(raw string) string {
 // Variables are the names of the variables that Open reads.
 func Variables() []string {
 	return []string{envUser, envPassword, envPasswordFile, envToken, envTokenFile,
-		envCA, envCert, envKey, envCredentials, envUseProxy}
+		envCA, envCert, envKey, envCredentials, envUseProxy, EnvInsecure}
 }
 
 func open(raw string, env secrets) (arbiter.Register, error) {
+	raw = Location(raw)
 	scheme, rest, ok := strings.Cut(raw, "://")
 	if !ok {
 		return nil, errors.New("it has no scheme with two slashes, as in https://")
@@ -183,7 +185,16 @@ func openHTTP(raw, scheme string, env secrets) (arbiter.Register, error) {
 			return httpcas.Bearer(strings.TrimSpace(token)), err
 		}
 	}
-	return httpcas.New(cfg)
+	r, err := httpcas.New(cfg)
+	if err != nil {
+		return nil, err
+	}
+	if cfg.Authorization != nil && scheme == "http" {
+		if err := env.mayTravelInPlain(Host(raw)); err != nil {
+			return nil, err
+		}
+	}
+	return r, nil
 }
 
 func openS3(raw string, env secrets) (arbiter.Register, error) {
@@ -274,6 +285,9 @@ func openEtcd(raw, rest string, env secrets) (arbiter.Register, error) {
 		if _, _, err := env.login(); err != nil {
 			return fail(credentialError{err})
 		}
+		if err := env.mayTravelInPlain(cfg.Endpoints...); err != nil && !secure {
+			return fail(err)
+		}
 		cfg.Login = env.login
 	}
 	if authority == "" {
@@ -337,7 +351,7 @@ func (s secrets) anySet(names ...string) bool {
 // variablesSet returns the names of the credential variables that are set.
 func (s secrets) variablesSet() (names []string) {
 	for _, n := range Variables() {
-		if s.anySet(n) && n != envUseProxy {
+		if s.anySet(n) && n != envUseProxy && n != EnvInsecure {
 			names = append(names, n)
 		}
 	}

@@ -303,7 +303,7 @@ func (r *holeRun) ruleOff(ctx context.Context, s *Session, c *lab.Cluster, b *la
 		return err
 	}
 	arb, err := b.Processes().Start("copy", filepath.Join(s.Dir, "off-arbiter.log"), nil,
-		s.Program(Twok), "arbiter", "serve", "--listen", strings.TrimPrefix(at, "http://"), "--dir", store)
+		lab.OpenArbiter(s.Program(Twok), strings.TrimPrefix(at, "http://"), store)...)
 	if err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ const (
 )
 
 // lastRelease is the commit of Released, unless releaseVariable names another one.
-const lastRelease, releaseVariable = "54accbd", "TWOK_BENCH_RELEASE"
+const lastRelease, releaseVariable = "7f37167", "TWOK_BENCH_RELEASE"
 
 // env hands the path on to the program in its namespaces.
 func (p Program) env() string { return "TWOK_EXPERIMENT_" + strings.ToUpper(string(p)) }

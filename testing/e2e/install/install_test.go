@@ -93,7 +93,7 @@ func (w *world) installArbiter(command, atMembers string) {
 
 // pasting gives commands the arbiter's join token as their input.
 func (w *world) pasting(commands string) string {
-	return lab.Pasting(w.third.Run("twok service install arbiter 2>&1 | tail -n 1"), commands)
+	return lab.Pasting(w.third.Run("twok service install arbiter --join-token-for my-pair 2>&1 | tail -n 1"), commands)
 }
 
 // refusals are the mistakes of a first try. None leaves anything behind.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"twok/testing/lab"
@@ -63,6 +64,8 @@ func (m *machine) runCompose() {
 	m.Run(copying + m.expand(`sed -i -E 's/^(ETCD_NAME|SITE_ADDRESS)=a/\1={name}/' .env`))
 	if m.w.settings != "" {
 		m.overrideCompose()
+	} else {
+		m.provideCertificate()
 	}
 	m.Run("cd etcd; docker compose up --detach")
 }
@@ -76,4 +79,21 @@ func (m *machine) overrideCompose() {
 	ofAgent := append(m.w.agentSettings(), setting{"arbiter", m.w.access.url})
 	m.write("/root/more", asVariables("TWOK_", ofAgent)+strings.Join(m.w.access.variables, "\n"))
 	m.Run("sed -i '/^ETCD_/d; /^TWOK_ARBITER=/d' etcd/.env; cat /etc/default/etcd more >>etcd/.env")
+}
+
+// provideCertificate follows the page on the first machine, and copies the files to the other one.
+func (m *machine) provideCertificate() {
+	if m.w.tls != nil {
+		for name, path := range map[string]string{
+			"etcd.pem": m.w.tls.Cert, "etcd-ca.pem": m.w.tls.CA, "etcd-key.pem": m.w.tls.Key,
+		} {
+			m.Put("/root/etcd/secrets/"+name, m.w.read(path), 0o600)
+		}
+		return
+	}
+	m.Run(m.page("openssl req"))
+	cert, key := filepath.Join(m.w.TempDir(), "cert"), filepath.Join(m.w.TempDir(), "key")
+	m.w.must(os.WriteFile(cert, []byte(m.Run("cat etcd/secrets/etcd.pem")), 0o600))
+	m.w.must(os.WriteFile(key, []byte(m.Run("cat etcd/secrets/etcd-key.pem")), 0o600))
+	m.w.tls = &lab.TLS{CA: cert, Cert: cert, Key: key, AgentCert: cert, AgentKey: key}
 }

@@ -131,7 +131,7 @@ func (w *world) host(site string) string {
 
 func (m *machine) expand(text string) string {
 	scheme, loopback := "http", "127.0.0.1"
-	if m.w.certs != "" {
+	if m.w.certs != "" || m.w.settings == "" { // the compose file has TLS as it is shipped
 		scheme = "https"
 	}
 	if m.w.hosts == "ipv6" {

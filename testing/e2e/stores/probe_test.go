@@ -24,12 +24,10 @@ var stores = []struct {
 	fault probe.Fault // "" passes
 	class error       // of an error that leaves the result open, with words
 	words string
-
-	collisions int // how often the probe may rightly refuse a store that passes as a rule
 }{
 	{name: "twok arbiter serve", start: embedded},
 	{name: "lighttpd", start: func(t *testing.T) opener { return web(lab.StartLighttpd(t, nil, nil)) },
-		collisions: lab.LighttpdCollisions},
+		fault: probe.Unsafe, words: "use twok arbiter serve"},
 	{name: "versitygw", start: versitygw},
 	{name: "etcd", start: etcdStore},
 	{name: "nginx", start: func(t *testing.T) opener { return web(lab.StartNginx(t)) },
@@ -40,7 +38,7 @@ var stores = []struct {
 	}, fault: probe.TwoWinners, words: "checks the condition and writes in two steps"},
 	{name: "lighttpd without ETags", start: func(t *testing.T) opener {
 		return web(lab.StartLighttpd(t, nil, edit(t, "mimetype.assign = ", "# mimetype.assign = ")))
-	}, class: arbiter.ErrMisconfigured, words: "set mimetype.assign and etag.use-*"},
+	}, class: arbiter.ErrMisconfigured, words: "one strong ETag"},
 }
 
 // Each real store gets the expected result (with -short only the first), on a scratch key that does
@@ -54,10 +52,6 @@ func TestProbeResults(t *testing.T) {
 			open := s.start(t)
 			for i := range 2 {
 				rep, err := try(t, open, "pair.probe.1", s.fault == probe.TwoWinners)
-				for n := 0; rep.Problem != nil && n < s.collisions; n++ {
-					t.Logf("probe %d is repeated, because two ETags may have collided: %v", i+1, rep.Problem)
-					rep, err = try(t, open, "pair.probe.1", false)
-				}
 				switch {
 				case s.class != nil:
 					if !errors.Is(err, s.class) || rep.Problem != nil || !strings.Contains(err.Error(), s.words) {
@@ -91,7 +85,8 @@ func TestProbeResults(t *testing.T) {
 // try probes; again and again if what is looked for shows only by chance.
 func try(t *testing.T, open opener, key string, chance bool) (rep probe.Report, err error) {
 	for end := time.Now().Add(lab.WaitTimeout); time.Now().Before(end); {
-		rep, err = probe.Run(t.Context(), probe.Config{Open: func() (arbiter.Register, error) { return open(key) }, RunID: arbiter.NewNonce()})
+		rep, err = probe.Run(t.Context(), probe.Config{Open: func() (arbiter.Register, error) { return open(key) },
+			RunID: arbiter.NewNonce(), Consistent: chance})
 		if !chance || err != nil || rep.Problem != nil {
 			break
 		}

@@ -19,7 +19,7 @@ func TestManyPairs(t *testing.T) {
 	lab.Long(t)
 	const pairs, swaps = 100, 2 // swaps of each member
 	for _, s := range stores {
-		if s.fault != "" || s.class != nil || s.name == "lighttpd" {
+		if s.fault != "" || s.class != nil {
 			continue
 		}
 		t.Run(s.name, func(t *testing.T) {

@@ -8,27 +8,19 @@ import (
 	"twok/testing/lab"
 )
 
-// The commits of releases.
-const (
-	olderTwok    = "36a433d" // 0.2.0, whose watcher leaves lost nodes alone
-	evictingTwok = "1f9d1e5" // 0.3.0, whose watcher evicts pods and does not release them
-	lastTwok     = "54accbd" // 0.4.0
-)
+// lastTwok is the commit of 0.5.0.
+const lastTwok = "7f37167"
 
-func TestBesideLastRelease(t *testing.T) { besideRelease(t, lastTwok, "the 0.4.0 watcher") }
-
-func TestBesideEvictingRelease(t *testing.T) { besideRelease(t, evictingTwok, "the 0.3.0 watcher") }
-
-// besideRelease leaves one node with the watcher of a release. Each of the two watchers goes on
-// from the other one's notes. Meanwhile the check on the upgraded node says these words.
-func besideRelease(t *testing.T, commit, words string) {
+// One node is left with the released services. Each of the two watchers goes on from the other one's
+// notes.
+func TestBesideLastRelease(t *testing.T) {
 	c := newPair(t, currentRelease, false, true)
 	c.installTools(c.a)
 	c.installTools(c.b)
 	c.startApplications(c.a)
-	c.installRelease(commit)
+	c.installRelease(lastTwok)
 	c.b.Run("dpkg -i twok_*.deb; systemctl restart twok-kubeadm")
-	c.b.Says("twok kubeadm check --wait 1m", 0, words)
+	c.b.Says("twok kubeadm check --wait 1m", 0)
 	for _, m := range c.controlPlane {
 		c.step(m.Name + " loses its power")
 		survivor := c.otherOfPair(m)
@@ -44,39 +36,27 @@ func besideRelease(t *testing.T, commit, words string) {
 	c.b.Says("twok kubeadm check", 0, "no node is lost")
 }
 
-// A pair that 0.2.0 has installed is upgraded by the manual, one node at a time.
-func TestFromOlderRelease(t *testing.T) {
+// A pair that the last release has installed is upgraded by the manual, one node at a time.
+func TestFromLastRelease(t *testing.T) {
 	c := newPair(t, currentRelease, false, true)
 	c.installTools(c.b)
 	c.startApplications(c.a)
-	c.installRelease(olderTwok)
+	c.installRelease(lastTwok)
 	for _, m := range c.controlPlane {
 		m.Run("twok kubeadm install --endpoints")
 	}
 	c.apiByZone = true
 	c.protected()
-
-	c.step("the new program alone acts on no node")
 	for _, m := range []*lab.Machine{c.third, c.a, c.b} {
 		m.Run("dpkg -i twok_*.deb")
 	}
 	c.third.Says("twok service install arbiter", 0)
-	c.b.Run("systemctl restart twok-kubeadm")
-	c.b.Says("twok kubeadm check", 1, "all ready CoreDNS replicas are on a", "twok kubeadm install")
-	began := time.Now()
-	c.cut("a", allSites)
-	time.Sleep(outageWindow)
-	c.heal()
-	if acts := c.acts(c.a, began); acts != "" {
-		c.Errorf("a counts as lost:\n%s", acts)
-	}
-	c.a.Eventually("twok status")
 
 	c.step("twok kubeadm install")
 	etcds := c.a.Run("pidof etcd") + c.b.Run("pidof etcd")
 	c.observe("the upgrade of twok", c.members, 0, func() {
 		for _, m := range c.controlPlane {
-			m.Says("twok kubeadm install", 0, "New: when a control-plane node is lost")
+			m.Says("twok kubeadm install", 0)
 		}
 		c.protected()
 	})

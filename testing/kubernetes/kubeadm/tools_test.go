@@ -49,9 +49,8 @@ func buildShared(ctx context.Context) error {
 	current, currentErr := lab.Kubeadm(ctx, os.Stderr)
 	tools, toolsErr := lab.Keepalived(ctx, os.Stderr)
 	_, releasedErr := lab.ReleasedPackage(ctx, lastTwok)
-	_, olderErr := lab.ReleasedPackage(ctx, olderTwok)
 	helm, helmErr := lab.Helm(ctx, os.Stderr)
-	err := errors.Join(helmErr, olderErr, dirErr, toolsErr, runtimeErr, formerErr, currentErr, releasedErr,
+	err := errors.Join(helmErr, dirErr, toolsErr, runtimeErr, formerErr, currentErr, releasedErr,
 		lab.OnPath(ctx, os.Stderr, "nft", "ip"))
 	if err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -184,6 +185,7 @@ patches:
 	}
 	p.must(os.WriteFile(filepath.Join(dir, "kustomization.yaml"), []byte(text), 0o600))
 	p.kubectl(append([]string{"create", "secret", "generic", "twok-arbiter"}, secret...)...)
+	p.createCertificates()
 	p.kubectl("apply", "-k", dir)
 	p.Cleanup(func() {
 		if p.Failed() {
@@ -204,12 +206,24 @@ patches:
 	return func() {
 		p.Helper()
 		p.kubectl("delete", "-k", dir)
-		p.kubectl("delete", "secret/twok-arbiter", "pvc/data-etcd-0", "pvc/data-etcd-1")
+		p.kubectl("delete", "secret/twok-arbiter", "secret/etcd-tls", "pvc/data-etcd-0", "pvc/data-etcd-1")
 		p.kubectl("delete", "pv", "--all")
 		for _, site := range lab.Sites {
 			p.must(p.disks(lab.Context(p), site))
 		}
 	}
+}
+
+// createCertificates makes the Secret etcd-tls, with the names that the manual gives it.
+func (p *pair) createCertificates() {
+	var err error
+	p.tls, err = lab.NewCA("CA").TLS(p.TempDir(), func(c *x509.Certificate) {
+		c.DNSNames = []string{"etcd", "etcd-0.etcd-peers", "etcd-1.etcd-peers", "localhost"}
+	})
+	p.must(err)
+	p.tls.ServerName = "etcd"
+	p.kubectl("create", "secret", "generic", "etcd-tls", "--from-file=ca.crt="+p.tls.CA,
+		"--from-file=tls.crt="+p.tls.Cert, "--from-file=tls.key="+p.tls.Key)
 }
 
 // pod is the one on a node.

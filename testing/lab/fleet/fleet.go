@@ -84,6 +84,6 @@ func InstallPackage(m *lab.Shell) {
 
 // InstallArbiter starts the arbiter's service, and returns its join token.
 func InstallArbiter(m *lab.Shell, host string) string {
-	words := strings.Fields(m.Run("twok service install arbiter --host " + host))
+	words := strings.Fields(m.Run("twok service install arbiter --host " + host + " --join-token-for my-pair"))
 	return words[len(words)-1]
 }

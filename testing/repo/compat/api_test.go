@@ -12,17 +12,11 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
 	"golang.org/x/exp/apidiff"
 )
-
-// superseded are the changes that a later release made. That release's API is the one that counts.
-var superseded = map[string][]string{
-	"8405b06": {"twok/arbiter: MaxReason: value changed from 128 to 88"},
-}
 
 // compiled returns the public packages of a checkout, and an importer of them and all they use.
 func compiled(t *testing.T, root string) (public []string, imp types.Importer) {
@@ -78,15 +72,9 @@ func breakingChanges(t *testing.T, released []byte, imp types.Importer) (breakin
 
 func TestGoAPI(t *testing.T) {
 	_, imp := compiled(t, checkout(t))
-	eachRelease(t, func(t *testing.T, commit, dir string) {
-		for _, file := range find(t, dir, "api", "*.txt") {
-			for _, b := range breakingChanges(t, must(os.ReadFile(file))(t), imp) {
-				if !slices.Contains(superseded[commit], b) {
-					t.Error(b)
-				}
-			}
-		}
-	})
+	for _, file := range find(t, releasedDir, "api", "*.txt") {
+		requireAnnounced(t, breakingChanges(t, must(os.ReadFile(file))(t), imp))
+	}
 	t.Run("detects changes", func(t *testing.T) {
 		for declaration, want := range map[string]string{
 			"func Gone()":               "Gone: removed",

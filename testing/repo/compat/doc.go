@@ -1,16 +1,16 @@
 // Package compat has no code, only the tests that nothing released breaks. Additions pass without
-// any change here.
+// any change here. A deliberate break needs a row in breaks_test.go, and its step in the changelog.
 //
 //	go test ./testing/repo/compat                               # against the files in testdata
 //	TWOK_UPGRADE=1 go test ./testing/repo/compat -run Upgrade   # with the released programs
 //
 // The first command needs no git history. With -short it leaves out the real pair and the node of
-// `twok kubeadm`, which needs root. The second one builds each release from git into the cache of
+// `twok kubeadm`, which needs root. The second one builds the release from git into the cache of
 // tools.
 //
 // # What is checked
 //
-// Each directory of testdata is a released commit:
+// Each directory of testdata is a released commit. Only that of 0.5.0 has api and surface.txt:
 //
 //   - api: the exported declarations of arbiter/..., rejoin and walsurgery, as Go source without
 //     bodies. apidiff compares them with today's packages. Each internal type that a caller can
@@ -60,5 +60,5 @@
 // /etc/twok and /etc/twok-arbiter. With -run Record/api it writes only the API, and with
 // -run Record/watcher only stored/watcher. Also name the commit in released_test.go of
 // testing/kubernetes/kubeadm, and in tools.go of testing/bench/experiment.
-// Never take anything out of an older release's files: bring back what is missing.
+// Never take anything out of a release's stored files.
 package compat

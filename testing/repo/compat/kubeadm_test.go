@@ -144,11 +144,9 @@ func TestKubeadmOutputs(t *testing.T) {
 	lab.Long(t)
 	now, structs := surface{}, declaredStructs(t, checkout(t))
 	tourKubeadm(t, lab.Twok(t), now, t.TempDir())
-	eachReleaseWith(t, "kubeadm", func(t *testing.T, dir string) {
-		released := readSurface(t, dir)
-		maps.DeleteFunc(released, func(fact string, _ bool) bool { return !ofKubeadm(fact) })
-		compareOutputs(t, released, now, structs)
-	})
+	promised := readSurface(t, releasedDir)
+	maps.DeleteFunc(promised, func(fact string, _ bool) bool { return !ofKubeadm(fact) })
+	compareOutputs(t, promised, now, structs)
 }
 
 // Today's program takes over a node that a release has installed, in each phase of --endpoints.

@@ -48,7 +48,13 @@ func find(t testing.TB, pattern ...string) []string {
 	return found
 }
 
+// released is the commit whose API, commands and outputs must keep working: 0.5.0.
+const released = "7f37167"
+
+var releasedDir = filepath.Join("testdata", released)
+
 // eachRelease runs f in a subtest for each released commit, with its directory in testdata.
+// What an older one has stored may still be on a machine that runs the released one.
 func eachRelease(t *testing.T, f func(t *testing.T, commit, dir string)) {
 	for _, dir := range find(t, "testdata", "*") {
 		commit := filepath.Base(dir)

@@ -103,7 +103,7 @@ var storedAddress = regexp.MustCompile(`(127\.0\.0\.1|0\.0\.0\.0):\d+`)
 func TestStoredSettings(t *testing.T) {
 	t.Parallel()
 	now := offered(t, lab.Twok(t), checkout(t))
-	eachReleaseWith(t, "service", func(t *testing.T, dir string) {
+	eachReleaseWith(t, "settings", func(t *testing.T, dir string) {
 		for _, file := range find(t, dir, "stored", "settings", "*.env") {
 			name := strings.TrimSuffix(filepath.Base(file), ".env")
 			t.Run(name, func(t *testing.T) {

@@ -112,19 +112,14 @@ func (s surface) addHelp(command, help string) (below []string) {
 	return below
 }
 
-// Commands, flags, defaults, variables, cuts, exit codes and make targets only grow.
+// Commands, flags, defaults, variables, cuts, exit codes and make targets stay.
 func TestCommandLine(t *testing.T) {
 	now := offered(t, lab.Twok(t), checkout(t))
-	eachRelease(t, func(t *testing.T, _, dir string) {
-		for _, fact := range readSurface(t, dir).lines() {
-			if !toured(fact) && !now[fact] {
-				t.Errorf("released, and gone or changed: %s", fact)
-			}
-		}
-	})
+	requireAnnounced(t, slices.DeleteFunc(readSurface(t, releasedDir).lines(),
+		func(fact string) bool { return toured(fact) || now[fact] }))
 }
 
-// Routes, metrics, JSON fields and the names of files only grow.
+// Routes, metrics, JSON fields and the names of files stay.
 func TestOutputs(t *testing.T) {
 	t.Parallel()
 	lab.Long(t)
@@ -134,17 +129,13 @@ func TestOutputs(t *testing.T) {
 	for _, file := range find(t, "testdata", "*", "stored", "*", "record.json") {
 		now.addJSON(t, "record", rewritten(t, file)) // with fields that come and go on a tour
 	}
-	eachRelease(t, func(t *testing.T, _, dir string) {
-		released := readSurface(t, dir)
-		maps.DeleteFunc(released, func(fact string, _ bool) bool { return ofKubeadm(fact) })
-		compareOutputs(t, released, now, structs)
-	})
+	promised := readSurface(t, releasedDir)
+	maps.DeleteFunc(promised, func(fact string, _ bool) bool { return ofKubeadm(fact) })
+	compareOutputs(t, promised, now, structs)
 }
 
 func compareOutputs(t *testing.T, released, now surface, structs []jsonStruct) {
 	gone, unseen := missingOutputs(released, now, structs)
-	for _, fact := range gone {
-		t.Errorf("released, and gone or changed: %s", fact)
-	}
+	requireAnnounced(t, gone)
 	t.Logf("declared, but not shown by this tour: %q", unseen)
 }

@@ -131,15 +131,13 @@ func tourLeader(t *testing.T, twok string, s surface, stored string) {
 		"--agents", lab.FreeAddress(t)))
 }
 
-// eachReleaseWith is eachRelease for the releases that have a command.
-func eachReleaseWith(t *testing.T, command string, f func(t *testing.T, dir string)) {
+// eachReleaseWith is eachRelease for the releases that have stored this kind of thing.
+func eachReleaseWith(t *testing.T, kind string, f func(t *testing.T, dir string)) {
 	checkout(t)
-	eachRelease(t, func(t *testing.T, _, dir string) {
-		if !readSurface(t, dir)["command twok "+command] {
-			t.Skip("this release has no twok " + command)
-		}
-		f(t, dir)
-	})
+	for _, stored := range find(t, "testdata", "*", "stored", kind) {
+		dir := filepath.Dir(filepath.Dir(stored))
+		t.Run(filepath.Base(dir), func(t *testing.T) { f(t, dir) })
+	}
 }
 
 // A member reads the weight that a released program has stored for another one.

@@ -12,16 +12,16 @@ import (
 	"twok/testing/lab"
 )
 
-// A pair under a released program is upgraded while one member is alone: first the arbiter and the
+// A pair under the released program is upgraded while one member is alone: first the arbiter and the
 // survivor. With one old and one new agent each site is then lost once, so each agent reads the
 // other's record and token. The old one also rejoins after a live takeover. No acknowledged write is lost.
 func TestUpgrade(t *testing.T) {
 	if os.Getenv("TWOK_UPGRADE") == "" {
-		t.Skip("TWOK_UPGRADE=1 runs this; it builds each release from git's history")
+		t.Skip("TWOK_UPGRADE=1 runs this; it builds the release from git's history")
 	}
 	checkout(t)
-	eachRelease(t, func(t *testing.T, commit, _ string) {
-		old, now := programOf(t, commit), lab.Twok(t)
+	t.Run(released, func(t *testing.T) {
+		old, now := programOf(t, released), lab.Twok(t)
 		installed := filepath.Join(t.TempDir(), "twok")
 		install := func(program string) {
 			check(t, os.RemoveAll(installed))
@@ -92,17 +92,15 @@ func TestUpgrade(t *testing.T) {
 		p.WaitForWhole()
 		p.Audit()
 
-		if commit != "8405b06" { // that release has no drain
-			p.Site(first).AgentFlags("--on-stop", "hand-over")
-			for range 2 { // the first stop is of the agent without that flag
-				p.Must(p.Site(first).Stop())
-				alone = must(p.Record(p.WaitContext()))(t)
-				start(first, now)
-				p.WaitForWhole()
-			}
-			if !alone.Drain || !alone.HandOver {
-				t.Fatalf("the old agent did not carry the hand-over out: %+v", alone)
-			}
+		p.Site(first).AgentFlags("--on-stop", "hand-over")
+		for range 2 { // the first stop is of the agent without that flag
+			p.Must(p.Site(first).Stop())
+			alone = must(p.Record(p.WaitContext()))(t)
+			start(first, now)
+			p.WaitForWhole()
+		}
+		if !alone.Drain || !alone.HandOver {
+			t.Fatalf("the old agent did not carry the hand-over out: %+v", alone)
 		}
 
 		// The old agent rejoins a bumped database, and takes over with it.

@@ -23,7 +23,7 @@ spec:
           args:
             - endpoints
             - --mode={{ .Values.endpoints.mode }}
-            - --health-listen=:7382
+            - --health-listen={{ if not .Values.monitoring.podMonitor }}127.0.0.1{{ end }}:7382
             - --server={{ .Values.proxy.url }}
             - --port={{ splitList ":" .Values.apiserver | last }}
             - {{ print "--witness=" (.Values.endpoints.witness | default "") | quote }}
@@ -32,9 +32,9 @@ spec:
           ports:
             - {name: health, containerPort: 7382}
           readinessProbe:
-            httpGet: {path: /readyz, port: health}
+            httpGet: {host: 127.0.0.1, path: /readyz, port: health}
           livenessProbe:
-            httpGet: {path: /livez, port: health}
+            httpGet: {host: 127.0.0.1, path: /livez, port: health}
             timeoutSeconds: 10
           resources:
             requests: {cpu: 10m, memory: 32Mi}

@@ -22,7 +22,7 @@ spec:
       env:
         - {name: TWOK_CONFIG_DIR, value: /etc/twok/settings}
         - {name: TWOK_DATA_DIR, value: /var/lib/etcd}
-        - {name: TWOK_HEALTH_LISTEN, value: ":7380"}
+        - {name: TWOK_HEALTH_LISTEN, value: "127.0.0.1:7380"} # ":7380" lets Prometheus reach it
         - {name: TWOK_CLIENT_CERT, value: /etc/kubernetes/pki/etcd/healthcheck-client.crt}
         - {name: TWOK_CLIENT_KEY, value: /etc/kubernetes/pki/etcd/healthcheck-client.key}
         - {name: TWOK_CLIENT_CA, value: /etc/kubernetes/pki/etcd/ca.crt}
