@@ -12,8 +12,8 @@ import (
 // the server stores nothing for it, and it ends with that token.
 var scoped = regexp.MustCompile(`^(\S+)~[A-Z2-7]{32}$`)
 
-// ScopedToken derives a bearer token from one of a server's tokens file. It allows the key name, and
-// the keys that begin with name and a dot, and nothing else.
+// ScopedToken derives a bearer token from one of a server's tokens file. It allows the key name,
+// and the keys that begin with name and a dot, and nothing else.
 func ScopedToken(token, name string) (string, error) {
 	if err := checkKey(name); err != nil {
 		return "", err

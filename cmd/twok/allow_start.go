@@ -19,9 +19,9 @@ func allowStartCommand() *cli.Command {
 	return newCommand(&allowStartOptions{}, &cli.Command{
 		Name:  "allow-start",
 		Usage: "let a lone member's etcd start although the agent cannot read the record",
-		Description: `An etcd that would accept writes alone starts only when its agent has read the record.
-Until then, "twok status" reports start-waits. If the arbiter will not be back soon, run this
-command next to the agent. It allows one start.
+		Description: `An etcd that would accept writes alone starts only when its agent has read the
+record. Until then, "twok status" reports start-waits. If the arbiter will not be back soon, run
+this command next to the agent. It allows one start.
 
 First make sure that the other member is down, and that nobody has forced a claim for it.
 Otherwise both members accept writes, and the writes of this one are lost.

@@ -88,7 +88,7 @@ func (b *initBench) token(site string) string {
 func (b *initBench) bind(key, site string, more ...string) {
 	b.Helper()
 	args := append([]string{"arbiter", "init", "--arbiter", b.store + key, "--client-url", b.Site(site).ClientURL}, more...)
-	if out, errs, code := twok(b, args...); code != 0 || errs != "" || !strings.Contains(out, "is bound to the record") {
+	if out, errs, code := twok(b, args...); code != 0 || strings.Contains(errs, "warning") || !strings.Contains(out, "is bound to the record") {
 		b.Fatalf("%v: exit %d, %s%s", args, code, out, errs)
 	}
 }

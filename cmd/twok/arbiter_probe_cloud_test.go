@@ -44,8 +44,12 @@ func TestProbeOfAGeoRedundantAccount(t *testing.T) {
 	}))
 	defer s.Close()
 	t.Setenv("AZURE_STORAGE_KEY", lab.AzureKey)
-	out, errs, code := twok(t, "arbiter", "probe", "--rounds", "1", "azblob://twok/pair?storage_account=acct&endpoint="+s.URL)
-	if code != 0 || !strings.Contains(out, "may be unsafe") || !strings.Contains(out, "Standard_RAGRS") {
+	url := "azblob://twok/pair?storage_account=acct&endpoint=" + s.URL
+	out, errs, code := twok(t, "arbiter", "probe", "--rounds", "1", url)
+	if code != exitUntrusted || !strings.Contains(errs, "consistent=true") || !strings.Contains(out, "Standard_RAGRS") {
 		t.Errorf("exit %d\n%s%s", code, out, errs)
+	}
+	if out, errs, code := twok(t, "arbiter", "probe", "--rounds", "1", url+"&consistent=true"); code != 0 {
+		t.Errorf("vouched for: exit %d\n%s%s", code, out, errs)
 	}
 }

@@ -68,7 +68,7 @@ func TestLostWrites(t *testing.T) {
 	against := c.Site("b").DataDir
 
 	out, errs, code := twok(t, "lost-writes", "--data-dir", aside, "--against", against,
-		"--endpoints", endpoint)
+		"--endpoints", endpoint, "--show-values")
 	for _, want := range []string{"5 changes of 4 keys", "2 lost, 1 the same, 1 superseded", `"k"`, `"shared"`, `"lost"`, `"\x00bin\n"`, "(deleted)", "superseded", "remove-node"} {
 		if code != 0 || errs != "" || !strings.Contains(out, want) {
 			t.Fatalf("exit %d, %q is missing:\n%s%s", code, want, out, errs)
@@ -76,7 +76,7 @@ func TestLostWrites(t *testing.T) {
 	}
 
 	out, errs, code = twok(t, "lost-writes", "--data-dir", aside, "--against", against,
-		"--endpoints", endpoint, "--json")
+		"--endpoints", endpoint, "--json", "--show-values")
 	var r lostwrites.Report
 	dec := json.NewDecoder(strings.NewReader(out))
 	dec.DisallowUnknownFields()
@@ -107,7 +107,7 @@ func TestLostWrites(t *testing.T) {
 	}
 
 	out, _, code = twok(t, "lost-writes", "--data-dir", aside, "--fork", at, "--endpoints", endpoint, "--script")
-	for _, want := range []string{"#!/bin/sh\n", `write 'mod("k") = "`, `'put -- "\x00bin\x0a" "\xff"'`, "CONFLICT", "\n#write 'mod(\"conflict\")"} {
+	for _, want := range []string{"#!/bin/sh\n", `write 1 'mod("k") = "`, `'put -- "\x00bin\x0a" "\xff"'`, "CONFLICT", "\n#write 1 'mod(\"conflict\")"} {
 		if code != 0 || !strings.Contains(out, want) {
 			t.Fatalf("exit %d, %q is missing:\n%s", code, want, out)
 		}

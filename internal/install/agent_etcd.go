@@ -11,8 +11,8 @@ import (
 )
 
 // planJoinOnly plans the setting that keeps the etcd of a pair from founding a cluster on an empty
-// disk, even while its agent is stopped. An etcd with data ignores it, so nothing is restarted. Where
-// twok cannot edit the settings, the check initial-cluster says what to change.
+// disk, even while its agent is stopped. An etcd with data ignores it, so nothing is restarted.
+// Where twok cannot edit the settings, the check initial-cluster says what to change.
 func (in *installation) planJoinOnly(ctx context.Context, etcd etcdprocess.Local) {
 	if !etcd.Flags.Founds || etcd.Unit == "" || etcd.Container != "" {
 		return
@@ -22,7 +22,8 @@ func (in *installation) planJoinOnly(ctx context.Context, etcd etcdprocess.Local
 	}
 	unit, err := etcdunit.Read(ctx, etcd.Unit)
 	if err == nil && unit.Next.Flags.Founds {
-		in.etcdEdit, err = unit.Edit([]etcdunit.Change{{Flag: "initial-cluster-state", Value: "existing"}})
+		joinOnly := etcdunit.Change{Flag: "initial-cluster-state", Value: "existing"}
+		in.etcdEdit, err = unit.Edit([]etcdunit.Change{joinOnly})
 	}
 	in.warnOfFounding(err)
 }

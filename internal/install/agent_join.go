@@ -94,8 +94,8 @@ func (in *installation) formerArbiter(token joinToken) (url string, hadCA bool, 
 	return url, ca != nil && publicKeyHash(ca) == token.caHash, cmp.Or(urlErr, fileErr)
 }
 
-const printsToken = "`twok service install arbiter --join-token-for " + firstRecord + "`, or with " +
-	"the pair's own name, prints the current join token on the arbiter's machine"
+const printsToken = "`twok service install arbiter --join-token-for " + firstRecord + "`, " +
+	"or with the pair's own name, prints the current join token on the arbiter's machine"
 
 // joinHint says what to do if the server of a record did not prove to be the token's.
 func joinHint(err error, record *url.URL) string {

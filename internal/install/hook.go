@@ -11,11 +11,12 @@ import (
 	"twok/internal/pair/member"
 )
 
-// A Hook is a request that etcd's unit sends to the agent of a data directory. It returns a text for
-// the journal.
+// A Hook is a request that etcd's unit sends to the agent of a data directory. It returns a text
+// for the journal.
 type Hook func(ctx context.Context, dataDir string) ([]byte, error)
 
-// CallAgent sends a hook's request. It tries again while systemd is starting that agent, as at boot.
+// CallAgent sends a hook's request. It tries again while systemd is starting that agent, as at
+// boot.
 //
 // Errors: call's, such as control.ErrNoAgent.
 func CallAgent(ctx context.Context, dataDir string, timeout time.Duration, call Hook,
@@ -46,8 +47,8 @@ func AnnounceStart(ctx context.Context, dataDir string) ([]byte, error) {
 	return control.AnnounceStart(ctx, dataDir)
 }
 
-// agentStartTime is more than an agent needs to notice a new data directory, to be restarted, and to
-// open its socket.
+// agentStartTime is more than an agent needs to notice a new data directory, to be restarted, and
+// to open its socket.
 const agentStartTime = 5 * time.Second
 
 // agentIsWanted says whether systemd runs an agent, or is about to.

@@ -38,7 +38,7 @@ type InstallOptions struct {
 	Endpoint               string        // HOST[:PORT] that becomes the controlPlaneEndpoint, or empty
 	CertSAN                string        // one more name for the apiserver's certificate, or empty
 	Witness                string        // the name of the node at the third site, or empty
-	HealthHost             string        // the address of the services' health ports; empty: as it is, or loopback
+	HealthHost             string        // of the health ports; empty: as it is, or loopback
 	Wait                   time.Duration // for each step
 	Print                  io.Writer     // not nil: the plan goes there, and nothing is changed
 	Log                    io.Writer

@@ -143,8 +143,8 @@ func (c activeCluster) mayBeNew(states []*upstreamState, listed int) bool {
 }
 
 // whyNewClusterWaits is said of such a cluster.
-const whyNewClusterWaits = "its cluster looks new, as after a start on an empty disk, and another " +
-	"server has not responded yet: clients wait for that server; if it is gone for good, remove it " +
+const whyNewClusterWaits = "its cluster looks new, as after a start on an empty disk, and " +
+	"another server has not responded yet: clients wait for it; if it is gone for good, remove it " +
 	"from --servers"
 
 // afterSwitch returns an upstream's relation once the cluster of chosen has come into use.

@@ -85,9 +85,9 @@ func (e *etcdClient) clusterInfo(ctx context.Context, id identity) (clusterInfo,
 // pairTokenKey is the key that the agents write into each pair.
 const pairTokenKey = "/twok/pair"
 
-// wasShared says whether something shows that this is not one member on a new disk: a second member,
-// the token of a pair, or authentication. A pair in its first term may be down to one member by a
-// hand-over.
+// wasShared says whether something shows that this is not one member on a new disk: a second
+// member, the token of a pair, or authentication. A pair in its first term may be down to one
+// member by a hand-over.
 func (e *etcdClient) wasShared(ctx context.Context) bool {
 	list, err := pb.NewClusterClient(e.conn).MemberList(ctx, &pb.MemberListRequest{})
 	if len(list.GetMembers()) > 1 || isDenial(err) {

@@ -141,7 +141,7 @@ func (p *incidents) overrideBy(site string, lost []string) {
 	p.overrides = append(p.overrides, override{dirs[0], rec.Fork, lost})
 }
 
-var replayedKeys = regexp.MustCompile(`(?m)^write 'mod\("([^"]*)"\)`)
+var replayedKeys = regexp.MustCompile(`(?m)^write 1 'mod\("([^"]*)"\)`)
 
 // audit deletes every third shared key, and lists each directory by each source. No lost key may be
 // missing, and no script may write another key. With the endpoints and the record or the other log,

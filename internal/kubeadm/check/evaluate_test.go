@@ -109,11 +109,11 @@ func TestClientOfAProxyWithoutServer(t *testing.T) {
 func TestExternalEtcdIsProtectedOnlyIfSeen(t *testing.T) {
 	armed := watch.Voter{Name: "etcd1", Agent: &agentreport.Report{Armed: true}}
 	for says, e := range map[string]facts.ExternalEtcd{
-		"":                           {Voters: []watch.Voter{armed, armed}},
-		"no agent reports for etcd2": {Voters: []watch.Voter{armed, {Name: "etcd2"}}},
-		"not armed: mode-observe":    {Voters: []watch.Voter{armed, {Name: "etcd2", Agent: &agentreport.Report{Reason: "mode-observe"}}}},
-		"one voter":                  {Voters: []watch.Voter{armed}},
-		"cannot be queried":          {Err: errors.New("refused")},
+		"":                               {Voters: []watch.Voter{armed, armed}},
+		"agent of etcd2 does not report": {Voters: []watch.Voter{armed, {Name: "etcd2"}}},
+		"not armed (mode-observe)":       {Voters: []watch.Voter{armed, {Name: "etcd2", Agent: &agentreport.Report{Reason: "mode-observe"}}}},
+		"one voter":                      {Voters: []watch.Voter{armed}},
+		"cannot be queried":              {Err: errors.New("refused")},
 	} {
 		for _, own := range []*facts.LocalEtcd{nil, {OnHost: true}} {
 			f := factstest.ProtectedNode()

@@ -251,8 +251,8 @@ func rejoinIsMoving(s *failover.State) bool {
 		s.Why == failover.TokenPending || s.Purpose == failover.ForWhole
 }
 
-// awaitActionsAndUnlock waits for the actions in flight and releases the locks. A fence stays on the
-// disk.
+// awaitActionsAndUnlock waits for the actions in flight and releases the locks. A fence stays on
+// the disk.
 func (l *loop) awaitActionsAndUnlock() {
 	end := time.After(shutdownGrace)
 	for ; l.inFlight > 0; l.inFlight-- {

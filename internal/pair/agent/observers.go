@@ -53,6 +53,7 @@ func (a *Agent) observerConfig() observe.Config {
 // readOnlyConfig has no client of the local etcd, because an executor needs no running one.
 func (x *executor) readOnlyConfig() observe.Config {
 	c := x.cfg()
+	_, supervises := c.Etcd.(etcdprocess.Commander)
 	view := observe.Config{
 		AgentSettings: preflight.AgentSettings{DataDir: c.DataDir, HealthListen: c.HealthListen,
 			ClientURL: c.ClientURL, PeerURL: c.PeerURL,
@@ -60,7 +61,7 @@ func (x *executor) readOnlyConfig() observe.Config {
 			Inherited: c.Inherited, Warnings: c.Warnings, SharedVariables: c.SharedVariables},
 		Mode: c.Mode, Tick: c.Tick, ArbiterName: c.ArbiterName,
 		Etcd: c.Etcd, Dialer: readOnlyDialer(c.Dialer), Arbiter: c.Arbiter,
-		Progress: c.Progress, Logger: x.log,
+		Progress: c.Progress, Logger: x.log, Supervises: supervises,
 	}
 	if r, ok := c.Arbiter.(interface{ Reach(context.Context) error }); ok {
 		view.ReachArbiter = r.Reach

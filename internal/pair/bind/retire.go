@@ -12,7 +12,8 @@ import (
 )
 
 // QuietTime is for how long a record must stay unchanged before it is retired. A pair writes its
-// record once a minute, and a forced claim, which the retirement is to come before, waits for three.
+// record once a minute, and a forced claim, which the retirement is to come before, waits for
+// three.
 const QuietTime = 90 * time.Second
 
 // ErrInUse says that the record which a pair has left is still written. These members may be copies

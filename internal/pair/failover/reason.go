@@ -316,8 +316,8 @@ var reasonText = [numReasons]text{
 		"log, so the agent makes etcd take a snapshot first; if this persists, restart etcd while its " +
 		"agent runs in enforce mode: docs/tasks/raft-voters.md"},
 	SplitBrain: {"split-brain", "the other member leads alone too, by a newer record or claim, so " +
-		"this etcd stays stopped: it rejoins when both agents use the arbiter by which the other member " +
-		"leads, which is the newer one after a move; to keep this member's data instead, see " +
+		"this etcd stays stopped: it rejoins when both agents use the arbiter by which the other " +
+		"member leads, which is the newer one after a move; to keep this member's data instead, see " +
 		"docs/tasks/split-brain.md"},
 	StartWaits: {"start-waits", "this etcd would accept writes alone, so it starts when the record " +
 		"shows that the other member does not; if you are sure that the other member is down and has " +

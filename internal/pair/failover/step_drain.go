@@ -98,8 +98,8 @@ func (m *machine) endHandOver() bool {
 }
 
 // onRecordLost ends a hand-over that alone keeps this member from its rejoin. It does so now,
-// because on a slow link the reads may have the arbiter's slot at every other time. A member that is
-// a learner already was added by a person, in place of the one that handed over.
+// because on a slow link the reads may have the arbiter's slot at every other time. A member that
+// is a learner already was added by a person, in place of the one that handed over.
 func (m *machine) onRecordLost() {
 	s := &m.s
 	isBack := s.Phase == CatchingUp || s.List.OK && s.Removal != NotRemoved

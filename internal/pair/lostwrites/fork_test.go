@@ -21,7 +21,7 @@ var (
 )
 
 // scriptWrites finds the key of each line of a script that is no comment.
-var scriptWrites = regexp.MustCompile(`(?m)^write 'mod\("([^"]*)"\)`)
+var scriptWrites = regexp.MustCompile(`(?m)^write 1 'mod\("([^"]*)"\)`)
 
 // truth is what the clients know of a directory that was set aside, and of the cluster.
 type truth struct {

@@ -11,11 +11,11 @@ import (
 // Script writes a shell script for people to review and to run. It brings each key to where this
 // history left it, with one etcdctl transaction for each group of keys that were changed together.
 //
-// Each transaction is guarded: it holds only if the mod revision of each key is still the one in the
-// comment above it (or, without Compare, the one at the fork), so nothing that the cluster wrote
-// meanwhile is overwritten; what is refused is reported and counted. A transaction is a comment if
-// r does not allow one of its keys. Leases are granted anew with their old TTL, and expire unless
-// somebody learns the new IDs and keeps them alive.
+// Each transaction is guarded: it holds only if the mod revision of each key is still the one in
+// the comment above it (or, without Compare, the one at the fork), so nothing that the cluster
+// wrote meanwhile is overwritten; what is refused is reported and counted. A transaction is a
+// comment if r does not allow one of its keys. Leases are granted anew with their old TTL, and
+// expire unless somebody learns the new IDs and keeps them alive.
 //
 // The form: etcdctl txn reads its operations from standard input, where a key and a value in double
 // quotes are Go strings. All bytes but letters, digits and harmless punctuation are written as
@@ -75,8 +75,8 @@ unset ETCDCTL_API
 written=0
 skipped=0
 
-# write KEYS COMPARE... '' OPERATION...: in one transaction. No message shows an operation, which has
-# a value.
+# write KEYS COMPARE... '' OPERATION...: in one transaction. No message shows an operation,
+# which has a value.
 write() {
 	keys=$1
 	shift

@@ -26,8 +26,8 @@ type Origin struct {
 // takes no snapshot in term 1, because the first leader is elected in term 2.
 const restoredAlone = "0000000000000001-0000000000000001.snap"
 
-// ReadOrigin needs no lock. It reads the log only where the database cannot answer. mayLag says that
-// the log may hold a removal which the database lacks. With an error the result is incomplete.
+// ReadOrigin needs no lock. It reads the log only where the database cannot answer. mayLag says
+// that the log may hold a removal which the database lacks. With an error the result is incomplete.
 func ReadOrigin(dataDir string, self uint64, mayLag bool) (o Origin, err error) {
 	stored, dbErr := StoredMembership(dataDir)
 	voters := failover.VotersOf(stored.Members)

@@ -27,10 +27,12 @@ type Config struct {
 	Tick        time.Duration // between two polls
 	ArbiterName string
 
-	Etcd    etcdprocess.Reader
-	Local   Client // of the local etcd
-	Dialer  Dialer
-	Arbiter ArbiterReader
+	Etcd etcdprocess.Reader
+	// Supervises says that the agent starts etcd, and so never on an empty disk.
+	Supervises bool
+	Local      Client // of the local etcd
+	Dialer     Dialer
+	Arbiter    ArbiterReader
 	// ReachArbiter connects to the store without reading the record. Nil: the store cannot do that.
 	ReachArbiter func(context.Context) error
 

@@ -12,7 +12,6 @@ import (
 
 	"twok/internal/daemon"
 	etcdapi "twok/internal/etcd/api"
-	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/preflight"
 	"twok/internal/pair/statefile"
@@ -76,16 +75,14 @@ type Poller struct {
 
 	idle idleState
 
-	blank      func() bool // see NewPoller
-	supervises bool
-	data       dataWatch
+	blank func() bool // see NewPoller
+	data  dataWatch
 }
 
 // NewPoller returns a Poller that has observed nothing. blank says whether the agent keeps etcd
 // from starting on an empty data directory.
 func NewPoller(cfg Config, state SiteStore, blank func() bool) *Poller {
-	_, supervises := cfg.Etcd.(etcdprocess.Commander)
-	return &Poller{cfg: cfg, stateFile: state, log: cfg.Logger, blank: blank, supervises: supervises,
+	return &Poller{cfg: cfg, stateFile: state, log: cfg.Logger, blank: blank,
 		idle: idleState{tick: make(chan struct{}, 1)}}
 }
 

@@ -184,7 +184,7 @@ func (p *Poller) completeStart(o *failover.Obs) {
 	w := &p.data
 	isSingle := p.stateFile.Site().Single
 	o.ForcesNewCluster = w.forcesNew && w.hasWAL && !isSingle
-	if !w.hasWAL && w.founds && !p.supervises {
+	if !w.hasWAL && w.founds && !p.cfg.Supervises {
 		o.Lone = true
 		o.Founded = true
 		o.SetToken(failover.Token{})

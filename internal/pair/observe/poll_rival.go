@@ -145,8 +145,8 @@ func (p *Poller) compareTitles(ctx context.Context,
 // SetForgotten says whether the store responds, and no longer has the record of the pair token.
 func (p *Poller) SetForgotten(is bool) { p.forgotten.Store(is) }
 
-// titleOf returns the zero value unless this member answers, leads, and has the data of the pair that
-// own belongs to. A cluster that was founded on an empty disk has no title (P23).
+// titleOf returns the zero value unless this member answers, leads, and has the data of the pair
+// that own belongs to. A cluster that was founded on an empty disk has no title (P23).
 func titleOf(ctx context.Context, c Client, member uint64, own *failover.Obs,
 ) (failover.Title, error) {
 	st, err := c.Status(ctx)

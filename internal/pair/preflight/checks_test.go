@@ -147,7 +147,7 @@ var wrong = []struct {
 	{"kubeadm's first node", func(f *Facts) {
 		f.Running, f.Process.Restarter = true, Restarter{Manager: etcdprocess.Manager{Pod: true}}
 		f.Process.Flags.Founds, f.Process.Flags.PeerTLS.Cert = true, "/etc/kubernetes/pki/etcd/peer.crt"
-	}, "initial-cluster", check.OK, "kubeadm reset and kubeadm join", "", ""},
+	}, "initial-cluster", check.OK, "starts before the kubelet", "", ""},
 	{"k3s", func(f *Facts) { f.Process.K3s = true }, "etcd-process", check.Refused, "k3s is not supported", "external datastore", ""},
 	{"auto-tls", func(f *Facts) { f.Peer.Unverified = true }, "peer-certificate", check.Warning, "auto-tls", "CA", ""},
 	{"no directory", func(f *Facts) { f.Dir = Dir{Err: fs.ErrNotExist} }, "data-dir", check.Refused, "/data does not exist", "--data-dir", ""},

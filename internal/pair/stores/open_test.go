@@ -40,7 +40,7 @@ func TestOpen(t *testing.T) {
 	}{
 		"http://host/pair":                    {nil, "*httpcas.Register http://host/pair"},
 		"https://host:1/a/pair?x=y":           {tls, "*httpcas.Register https://host:1/a/pair"},
-		"http://host/token":                   {map[string]string{envTokenFile: password}, "*httpcas.Register http://host/token"},
+		"http://host/token":                   {map[string]string{envTokenFile: password, EnvInsecure: "true"}, "*httpcas.Register http://host/token"},
 		"s3://bucket/key?region=r":            {nil, "*s3.Register s3://bucket/key"},
 		"s3://bucket/a/b?endpoint=http://h:1": {nil, "*s3.Register s3://bucket/a/b"},
 		"s3://bucket/k?endpoint=https%3A%2F%2Fh&path-style=true&region=r": {nil, "*s3.Register s3://bucket/k"},
@@ -49,7 +49,7 @@ func TestOpen(t *testing.T) {
 		"etcd://h:1//a%20b":          {nil, "*etcd.Register etcd://h:1//a b"},
 		"etcd://h:1/tls":             {tls, "*etcd.Register etcd://h:1/tls"},
 		"etcd://h:1/key?tls=true":    {nil, "*etcd.Register etcd://h:1/key"},
-		"etcd://h:1/key?tls=false":   {map[string]string{envUser: "u", envPasswordFile: password}, "*etcd.Register etcd://h:1/key"},
+		"etcd://h:1/key?tls=false":   {map[string]string{envUser: "u", envPasswordFile: password, EnvInsecure: "1"}, "*etcd.Register etcd://h:1/key"},
 	} {
 		r, err := open(url, with(c.env))
 		if got := fmt.Sprintf("%T %v", r, r); err != nil || got != c.want {

@@ -181,12 +181,8 @@ func TestStoredServer(t *testing.T) {
 		copied, tokens := t.TempDir(), filepath.Join(t.TempDir(), "tokens")
 		check(t, os.CopyFS(copied, os.DirFS(filepath.Join(dir, "stored", "server", "dir"))))
 		write(t, tokens, []byte("right\n"))
-		prefix, address := "TWOK_", lab.FreeAddress(t)
-		if readSurface(t, dir)["env TWOK_SERVE_DIR"] {
-			prefix = "TWOK_SERVE_"
-		}
-		url, _ := serve(t, lab.Twok(t), []string{prefix + "DIR=" + copied, prefix + "TOKENS_FILE=" + tokens,
-			prefix + "JSON=true"}, "--listen", address)
+		url, _ := serve(t, lab.Twok(t), []string{"TWOK_SERVE_DIR=" + copied, "TWOK_SERVE_TOKENS_FILE=" + tokens,
+			"TWOK_SERVE_JSON=true"}, "--listen", lab.FreeAddress(t))
 		for name, v := range want {
 			resp, body := request(t, "GET", url+name, "", "Authorization", "Bearer right")
 			if got := (served{resp.Header.Get("ETag"), string(body)}); got != v {

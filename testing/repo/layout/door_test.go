@@ -24,8 +24,9 @@ var touching = []string{
 	"walsurgery.Settle", "walsurgery.SettleRewrite", "walsurgery.Exchange",
 }
 
-// doors are the functions of the agent that carry out an action of the core.
-var doors = []string{"execute", "Survive"}
+// doors are the functions of the agent that carry out an action of the core. lockEarly only
+// creates the empty database file that the starting etcd would create, in order to lock it.
+var doors = []string{"execute", "Survive", "lockEarly"}
 
 // dotted is an expression such as a.cfg().Etcd.Stop without its parentheses.
 func dotted(e ast.Expr) string {
