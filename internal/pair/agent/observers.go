@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	etcdapi "twok/internal/etcd/api"
+	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/liveappend"
 	"twok/internal/pair/observe"

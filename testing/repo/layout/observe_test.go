@@ -23,7 +23,7 @@ var readOnly = map[string]string{
 	"twok/internal/pair/agentreport": "IsPreferredOver ReadLocal Report",
 	"twok/internal/pair/member": "Changes Configuration ErrBehind ErrBusy ErrHeld Held LastV2Request " +
 		"OnlyEver PeekDir ReadServing Serving StoredMembers StoredMembership " +
-		"TokenInLog OlderVersion Fenced IdentifyWAL Origin ReadOrigin WALIdentity",
+		"TokenInLog OlderVersion Fenced IdentifyWAL Origin ReadOrigin UsedSinceRestore WALIdentity",
 	"twok/internal/pair/probe":     "Report",
 	"twok/internal/pair/snapfile":  "File List Read",
 	"twok/internal/pair/statefile": "Name Outranked PublicURL Site",
