@@ -9,7 +9,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
+	"twok/internal/daemon"
 	"twok/internal/daemon/setting"
 	etcdprocess "twok/internal/etcd/process"
 	etcdsettings "twok/internal/etcd/settings"
@@ -151,6 +153,9 @@ func (in *installation) adaptTo(etcd etcdprocess.Local) {
 	in.Unit.AllowPaths(etcd.Path(etcd.Flags.ConfigFile))
 }
 
+// fencedExitTime is more than an etcd lives that exits on its fence.
+const fencedExitTime = 3 * time.Second
+
 // planAgentRemoval refuses while this member needs its agent, and gives a supervised etcd back to
 // its own unit.
 func planAgentRemoval(ctx context.Context, o RemoveOptions,
@@ -167,8 +172,14 @@ func planAgentRemoval(ctx context.Context, o RemoveOptions,
 	// No agent will be there to allow the next start of a member that serves alone (P38).
 	if err == nil && st.Phase() == failover.Alone || err != nil && !agentIsWanted(ctx) {
 		// Without a running etcd the fence stays, and explains itself.
-		if etcd, err := FindEtcd(ctx, Agent().value(settings, "data-dir")); err == nil {
-			r.Stopped = func() error { return member.Unfence(etcd.DataDir) }
+		etcd, err := FindEtcd(ctx, Agent().value(settings, "data-dir"))
+		if err == nil && daemon.Sleep(ctx, fencedExitTime) && etcd.StillRuns() {
+			r.Stopped = func() error {
+				if member.Fenced(etcd.DataDir) != failover.StartWaits {
+					return nil
+				}
+				return member.Unfence(etcd.DataDir)
+			}
 		}
 	}
 	supervising, err := installedUnit(superviseUnit)

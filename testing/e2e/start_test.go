@@ -180,15 +180,40 @@ func TestSurvivorIsNotTrapped(t *testing.T) {
 	})
 }
 
-// A survivor whose agent is stopped for good is a single etcd, and starts like one.
+// A stop of the agent may be part of a shutdown, so the fence stays. It goes when twok is turned off.
 func TestEtcdThatTwokHasLeftStarts(t *testing.T) {
 	long(t)
 	p := forcing(t, "3.6", external)
 	survivor, _ := p.aloneByCut()
+	site := p.Site(survivor)
 	p.fencedOnDisk(survivor, failover.StartWaits)
-	p.Site(survivor).StopAgent()
-	p.Must(p.Site(survivor).KillEtcd())
+	site.StopAgent()
+	p.Must(site.KillEtcd())
+	p.takesNoWrite(survivor)
+	site.AgentFlags("--mode", "off")
+	p.Must(site.StartAgent())
 	p.takesWrites(survivor)
+	site.StopAgent()
+	p.Must(site.KillEtcd())
+	p.takesWrites(survivor)
+}
+
+// Nothing announces the start of a static pod, and --initial-cluster names only its member.
+func TestEmptyDiskWithoutAHook(t *testing.T) {
+	long(t)
+	p := forcing(t, "3.6", external)
+	a := p.Site("a")
+	a.PauseRestarter()
+	p.Must(a.KillEtcd())
+	p.role("b", "alone")
+	p.CutLink()
+	p.Must(os.RemoveAll(p.memberDir("a")))
+	a.EtcdFlags("--initial-cluster", "a="+a.AdvertisedPeerURL)
+	p.Must(a.StartEtcd())
+	p.takesNoWrite("a")
+	p.reason("a", "founded-anew")
+	p.HealLink()
+	p.WaitForWhole()
 }
 
 // An etcd that has never been in a pair starts without the arbiter.

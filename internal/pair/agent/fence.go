@@ -92,14 +92,11 @@ func (a *Agent) syncFence(edit func(*failover.Start)) error {
 	return member.Fence(a.cfg().DataDir, why)
 }
 
-// leaveFence sets the fence for the time after the agent's exit. A survivor whose agent is stopped
-// while it serves may be one that twok is leaving, and nobody would ever allow its next start.
+// leaveFence sets the fence for the time after the agent's exit, which may be part of a shutdown. A
+// permit stays only for an etcd that is already starting.
 func (a *Agent) leaveFence() {
 	etcd := a.cfg().Etcd.Process()
-	goesOn := etcd.Running && etcd.Mode == etcdprocess.ModeSignal &&
-		!a.handOver.announced.covers(etcd, time.Now())
 	a.trySyncFence(func(start *failover.Start) {
-		start.Serves = start.Serves && goesOn
-		start.Permit = goesOn && (start.Permit || start.Serves)
+		start.Permit = start.Permit && etcd.Running && etcd.Mode == etcdprocess.ModeSignal
 	})
 }

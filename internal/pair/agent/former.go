@@ -53,6 +53,10 @@ func (a *Agent) retireFormer(ctx context.Context) {
 		case retired:
 			log.Info("the former record is retired")
 			return
+		case errors.Is(err, bind.ErrUnseen):
+			log.Warn("the former record is left alone, because its state at the move is not known: "+
+				"to retire it, run twok arbiter init --rebind with --old-arbiter", zap.Error(err))
+			return
 		case errors.Is(err, bind.ErrInUse):
 			log.Warn("the former record is in use, and is left alone: these members are copies of a " +
 				"pair, or the other member has gone on by that record")

@@ -188,6 +188,9 @@ func (a *Agent) publishStart(before, s *failover.State) {
 		st.waitsSince = time.Time{}
 		st.allowed.Store(false)
 	}
+	if waits && (s.RecStatus == failover.Readable || s.RecStatus == failover.Absent) {
+		st.waitsSince = time.Now() // --allow-start-after counts only the arbiter's silence
+	}
 	a.saveSingle(s)
 }
 

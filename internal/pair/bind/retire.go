@@ -20,6 +20,9 @@ const QuietTime = 90 * time.Second
 // of a pair that goes on with it.
 var ErrInUse = errors.New("somebody has written it since the move")
 
+// ErrUnseen says that nothing shows whether that record has been written since the move.
+var ErrUnseen = errors.New("its state at the move is not known")
+
 // Retirement replaces the record that a pair has left by one that nobody can claim by, forced or
 // not, unless it has been written since the move (P3).
 type Retirement struct {
@@ -53,7 +56,7 @@ func (r Retirement) Do(ctx context.Context) (retired bool, err error) {
 	case failover.IsRetired(old):
 		return true, nil
 	case r.Nonces != nil && r.Nonces[old.ID] == "":
-		return false, nil
+		return false, ErrUnseen
 	case r.Nonces != nil && r.Nonces[old.ID] != old.Nonce:
 		return false, ErrInUse
 	}

@@ -58,7 +58,7 @@ func TestMoveBackToARetiredKey(t *testing.T) {
 			r.Nonces[rec.ID] = rec.Nonce
 		}
 		retired, err := r.Do(b.WaitContext())
-		if retired || err != nil || b.record(key) != rec {
+		if retired || errors.Is(err, ErrUnseen) != (key == "unseen") || b.record(key) != rec {
 			t.Errorf("%s: retired %t, %v", key, retired, err)
 		}
 	}

@@ -86,16 +86,19 @@ func (s *State) followStart(before *Obs) {
 	// Whether a member is alone shows only in the member list, which takes a leader.
 	serves := o.Etcd == EtcdUnobservable || o.Etcd == EtcdHasLeader && o.Voters.Count > 0
 	isUp := serves || o.Etcd == EtcdNoLeader || o.Etcd == EtcdHasLeader
+	wasUp := o.Aged || isUp && o.Etcd != EtcdNoLeader
 	switch {
 	case !o.Running || o.OtherProcess || s.Serving != NotServing:
-	case s.Phase == Starting && (o.Aged || isUp && o.Etcd != EtcdNoLeader):
+	case s.Phase == Starting && wasUp && !o.FenceOnDisk.isVerdict():
 		s.Serving = Inherited
 	case s.Permit && isUp, serves && !o.Lone:
 		s.Serving = Admitted
 		s.Permit = false
 	}
-	// A permit rests on the record, so it does not outlast the arbiter if etcd does not come.
-	if o.Lone && !o.Running && o.Waiver == NoWaiver && s.arbiterIsSilent() {
+	// A permit rests on the record and the data, so it outlasts neither if etcd does not come.
+	replaced := o.Founded && !before.Founded || o.Restored && !before.Restored
+	baseless := s.arbiterIsSilent() || replaced || s.IsForgotten() && !o.Founded
+	if o.Lone && !o.Running && o.Waiver == NoWaiver && baseless {
 		s.Permit = false
 	}
 }
@@ -212,6 +215,8 @@ func (m *machine) whyOutdated() Reason {
 		return StartWaits
 	case s.Obs.ForcesNewCluster && (rec.Survivor.ID != self || isWhole(rec)):
 		return StartWaits
+	case d.Problem != None && (s.Obs.FenceOnDisk.isVerdict() || namesOtherThan(rec, self)):
+		return StartWaits // only the data could show that this member is not outdated
 	case !s.Tok.isFor(rec), rec.Survivor.ID != self, d.Problem != None:
 		return None // the rules for a running member decide
 	case checkData(*rec, *d) == RolledBack, lacksWholeToken(*rec, *d):

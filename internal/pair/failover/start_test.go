@@ -70,6 +70,10 @@ func TestStartCheckIsDue(t *testing.T) {
 		{"the agent cannot find etcd's process", func(s *State) { s.Obs.Etcd = EtcdHasLeader }, false},
 		{"it has a permit", func(s *State) { s.Permit = true }, false},
 		{"and the arbiter has gone", func(s *State) { s.Permit, s.RecStatus = true, Unavailable }, true},
+		{"and the record was forgotten", func(s *State) { s.Permit, s.RecStatus = true, Absent }, true},
+		{"an old process that an earlier agent has fenced", runs(EtcdUnreachable, func(s *State) {
+			s.Phase, s.Obs.Aged, s.Obs.FenceOnDisk = Starting, true, Overridden
+		}), true},
 		{"which was waived", func(s *State) { s.Permit, s.RecStatus, s.Obs.Waiver = true, Unavailable, WaivedByCommand }, false},
 		{"but etcd is starting", runs(EtcdUnreachable, func(s *State) { s.Permit, s.RecStatus = true, Unavailable }), false},
 		{"etcd has started unasked", runs(EtcdHasLeader, unchanged), true},
@@ -87,6 +91,15 @@ func TestStartCheckIsDue(t *testing.T) {
 		{"it was allowed", unasked(func(s *State) { s.Serving = Admitted }), false},
 		{"a survivor, and no arbiter", unasked(func(s *State) { s.Obs.Founded = false }), false},
 	})
+}
+
+func TestPermitEndsWithItsData(t *testing.T) {
+	s := stoppedSurvivor()
+	s.Permit = true
+	restored := s.Obs
+	restored.Founded, restored.Restored = true, true
+	s, _ = Step(s, Event{Kind: Tick, Ticks: 1, Obs: restored})
+	same(t, "the answer for a restored snapshot", s.Start().WhyNot(), StartWaits)
 }
 
 func TestPermitCoversOneStart(t *testing.T) {
@@ -183,6 +196,7 @@ func TestStartCheck(t *testing.T) {
 		}, StartWaits},
 		{"the record is gone", func(s *State) { s.RecStatus = Absent }, StartWaits},
 		{"and there is no token", func(s *State) { s.RecStatus, s.Tok = Absent, Token{} }, None},
+		{"unreadable data under a fence", func(s *State) { s.Data.Problem, s.Obs.FenceOnDisk = WALUnreadable, Clone }, StartWaits},
 		{"but a fence", func(s *State) { s.RecStatus, s.Tok, s.Obs.FenceOnDisk = Absent, Token{}, Overridden }, StartWaits},
 		{"and etcd was restored", func(s *State) { s.RecStatus, s.Obs.Founded = Absent, true }, None},
 		{"the store was rolled back", func(s *State) { s.HighestGeneration = 9; rolledBack(s) }, None},

@@ -32,7 +32,8 @@ func (l *Listing) Script(w io.Writer, r Replay) error {
 	p("# Read it before you run it. It needs etcdctl 3.5 or later; " +
 		"the endpoints and credentials come from etcdctl's own")
 	p("# environment: ETCDCTL_ENDPOINTS, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER.")
-	p("# Exit codes: 0 all done, 3 etcd refused some transactions, 1 etcdctl failed.")
+	p("# Exit codes: 0 all that is not a comment was written, 3 etcd refused some transactions, " +
+		"1 etcdctl failed.")
 	for _, n := range l.Notes {
 		p("# NOTE: %s", oneLine(n))
 	}
@@ -114,6 +115,10 @@ finish() {
 
 `
 
+// defaultMaxTxnOps is etcd's default limit for the comparisons of a transaction, and its
+// operations.
+const defaultMaxTxnOps = 128
+
 // writeTransaction returns the number of keys that it leaves out.
 func (l *Listing) writeTransaction(b *bufio.Writer, keys []*Key, leases map[int64]string, r Replay,
 ) (leftOut int, _ error) {
@@ -143,6 +148,9 @@ func (l *Listing) writeTransaction(b *bufio.Writer, keys []*Key, leases map[int6
 	if len(operations) == 0 {
 		b.WriteString("# nothing to do\n\n")
 		return 0, nil
+	}
+	if len(guards) > defaultMaxTxnOps {
+		fmt.Fprintf(b, "# NOTE: etcd needs --max-txn-ops %d for the next transaction\n", len(guards))
 	}
 	if obstacle != "" {
 		leftOut = len(operations)
