@@ -92,7 +92,7 @@ func TestForgottenSurvivorYieldsToARestore(t *testing.T) {
 	s.AgentFlags()
 	p.Must(s.StartAgent())
 	p.HealLink()
-	p.role(survivor, "fenced")
+	p.stopsForSplitBrain(survivor)
 	p.takesNoWrite(survivor)
 	p.takesWrites(other)
 }

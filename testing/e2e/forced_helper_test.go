@@ -210,7 +210,7 @@ type lostWrites struct {
 func (l *ledger) lostExactly(dir string, passed ...*ledger) int {
 	l.Helper()
 	held := l.held()
-	code, out, errs := l.run("lost-writes", "--data-dir", dir, "--arbiter", l.Arbiter, "--json",
+	code, out, errs := l.run("lost-writes", "--data-dir", dir, "--arbiter", l.Arbiter, "--json", "--show-values",
 		"--endpoints", l.Site("a").ClientURL, "--endpoints", l.Site("b").ClientURL)
 	if code != 0 || strings.Contains(out, "contradict") {
 		l.Fatalf("lost-writes: status %d, %s%s", code, out, errs)

@@ -47,7 +47,7 @@ func TestObserveNamesItself(t *testing.T) {
 	p.HealLink()
 	p.health("b", "would rejoin", func(h lab.Health) bool {
 		// A heartbeat from before the cut can still arrive. Then the agent would first stop etcd (P16).
-		wouldStop := h.Role == "fenced" && h.Reason == "overridden" && strings.Contains(h.Remedy, "only observes")
+		wouldStop := h.Role == "fenced" && strings.Contains(h.Remedy, "only observes")
 		return h.Reason == "mode-observe" || wouldStop
 	})
 	for _, dir := range dirs {

@@ -251,7 +251,7 @@ func TestCheckBeforeAgents(t *testing.T) {
 // nothing else.
 func TestCheckAlone(t *testing.T) {
 	long(t)
-	p := start(t, "3.6", external)
+	p := start(t, "3.6", external, servesOnLoss)
 	p.Must(p.Site("b").Kill())
 	p.role("a", "alone")
 	p.refuses("a", map[string]string{"voters": "this member is alone"})
@@ -260,7 +260,7 @@ func TestCheckAlone(t *testing.T) {
 	// claim, and not the port that the agent of this member has.
 	p.Must(p.Site("a").Kill())
 	p.Must(p.Site("b").Start())
-	p.reason("b", "survivor-silent")
+	p.role("b", "lost")
 	p.refuses("b", map[string]string{"etcd-answers": "member list"})
 	p.Must(p.Site("a").Start())
 	p.wholeAndAudited()

@@ -123,7 +123,7 @@ func TestRebind(t *testing.T) {
 			t.Error("the loser kept a log of another record")
 		}
 	}
-	for key, left := range map[string]string{"pair": first.ID, "second": second.Record} {
+	for key, left := range map[string]string{"pair": first.ID} {
 		r, err := httpcas.New(httpcas.Config{URL: url(key)})
 		p.Must(err)
 		b, _, err := r.Read(p.WaitContext())

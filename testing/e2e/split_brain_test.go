@@ -73,6 +73,7 @@ func (p *pair) splitByFlag() string {
 	for _, site := range lab.Sites {
 		p.Site(site).EtcdFlags("--force-new-cluster")
 		p.Must(p.Site(site).Start())
+		p.allowStart(site)
 		p.role(site, "alone")
 	}
 	return "a"

@@ -148,7 +148,7 @@ func TestSnapshotRestoredOnOneMember(t *testing.T) {
 			p.staysAlone("b")
 			p.statusSays("a", 1, "restored on this member only")
 			p.Must(a.Kill())
-			aside := filepath.Join(a.DataDir, "member.restored")
+			aside := filepath.Join(a.DataDir, "member.founded-anew")
 			p.Must(os.Rename(filepath.Join(a.DataDir, "member"), aside))
 			p.Must(a.Start())
 			p.WaitForWhole()

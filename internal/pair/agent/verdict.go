@@ -188,7 +188,9 @@ func (f *statusFacts) onlyObserves() bool {
 
 func (f *statusFacts) lacksLeaderAndRecord() bool {
 	waits := f.phase == failover.Leaderless || f.phase == failover.Lost || f.phase == failover.Fenced
-	return f.recordLost != failover.None && (waits || f.why == failover.SurvivorSilent)
+	isOutranked := f.why == failover.SplitBrain // the other member serves, so no claim may be forced
+	isStranded := waits && !isOutranked || f.why == failover.SurvivorSilent
+	return f.recordLost != failover.None && isStranded
 }
 
 // recordToRemake replaces a remedy that needs a leader.
@@ -280,7 +282,8 @@ func (f *statusFacts) isOnlyCopy() bool {
 }
 
 func (f *statusFacts) isByPlan() bool {
-	return f.drainFlag && (f.why == failover.Drained || f.isOnlyCopy() || f.isHaltedByPlan())
+	isOut := f.why == failover.Drained || f.why == failover.StoppedOnLoss && !f.comingBack
+	return f.drainFlag && (isOut || f.isOnlyCopy() || f.isHaltedByPlan())
 }
 
 func (f *statusFacts) planned() verdict {
