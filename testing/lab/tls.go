@@ -17,8 +17,6 @@ type TLS struct {
 	// AgentCert and AgentKey are what the agents and the lab's own clients present at client ports.
 	// With authentication on, the common name is the user.
 	AgentCert, AgentKey string
-	// ServerName is what the lab's clients expect of Cert. Empty: the host that they dial.
-	ServerName string
 }
 
 func (t *TLS) scheme() string {
@@ -45,8 +43,7 @@ func (t *TLS) Client() (*tls.Config, error) {
 	if !pool.AppendCertsFromPEM(ca) {
 		return nil, fmt.Errorf("the lab's CA %s holds no certificate", t.CA)
 	}
-	return &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}, RootCAs: pool,
-		ServerName: t.ServerName}, nil
+	return &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}, RootCAs: pool}, nil
 }
 
 func (t *TLS) etcdFlags() []string {

@@ -214,14 +214,17 @@ patches:
 	}
 }
 
-// createCertificates makes the Secret etcd-tls, with the names that the manual gives it.
+// createCertificates makes the Secret etcd-tls, with the manual's names and those that the test uses.
 func (p *pair) createCertificates() {
 	var err error
 	p.tls, err = lab.NewCA("CA").TLS(p.TempDir(), func(c *x509.Certificate) {
-		c.DNSNames = []string{"etcd", "etcd-0.etcd-peers", "etcd-1.etcd-peers", "localhost"}
+		c.DNSNames = []string{"etcd", "etcd-0.etcd-peers", "etcd-1.etcd-peers", "localhost",
+			"*.etcd-peers.default.svc.cluster.local"}
+		for host := range byte(64) { // the audit dials the pods' addresses
+			c.IPAddresses = append(c.IPAddresses, net.IPv4(10, 78, 1, host), net.IPv4(10, 78, 2, host))
+		}
 	})
 	p.must(err)
-	p.tls.ServerName = "etcd"
 	p.kubectl("create", "secret", "generic", "etcd-tls", "--from-file=ca.crt="+p.tls.CA,
 		"--from-file=tls.crt="+p.tls.Cert, "--from-file=tls.key="+p.tls.Key)
 }
