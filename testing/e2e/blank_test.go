@@ -111,13 +111,17 @@ func TestBlankDiskInSignalMode(t *testing.T) {
 // acknowledged. The agents stop it; a person decides.
 func TestSurvivorsDiskReplaced(t *testing.T) {
 	long(t)
-	p := start(t, "3.6", external, servesOnLoss)
+	t.Run("serve", func(t *testing.T) { replaceSurvivorsDisk(start(t, "3.6", external, servesOnLoss), "lost", "overridden") })
+	t.Run("stop", func(t *testing.T) { replaceSurvivorsDisk(start(t, "3.6", external), "fenced", "survivor-silent") })
+}
+
+func replaceSurvivorsDisk(p *pair, losersRole, losersReason string) {
 	p.CutLink()
 	p.confirmed()
 	survivor := p.record().Survivor.Name // on a busy machine the follower may win
 	loser := lab.Other(survivor)
 	p.WaitForWrite("the survivor leads alone")
-	p.role(loser, "lost")
+	p.role(loser, losersRole)
 	p.Writer.Stop()
 	p.Must(p.Site(survivor).Kill())
 	p.Must(os.RemoveAll(p.Site(survivor).DataDir))
@@ -128,7 +132,7 @@ func TestSurvivorsDiskReplaced(t *testing.T) {
 	})
 	p.HealLink()
 	p.role(loser, "fenced")
-	p.reason(loser, "overridden")
+	p.reason(loser, losersReason)
 	lab.Eventually(p, "nobody serves", func(context.Context) error { // fenced: etcd is being stopped
 		if p.wrote("nobody serves") {
 			return errors.New("a write was acknowledged")
@@ -151,7 +155,7 @@ func TestSurvivorsDiskReplaced(t *testing.T) {
 	})
 	p.WaitForWhole()
 	if !p.wrote("a person decided") {
-		t.Error("the pair is whole, and nobody serves")
+		p.Error("the pair is whole, and nobody serves")
 	}
 }
 

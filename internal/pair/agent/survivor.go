@@ -191,13 +191,11 @@ func (a *Agent) findSurvivor(ctx context.Context, rec arbiter.Record) {
 	defer cancel()
 	ask := func(ctx context.Context, url string) (etcdapi.Member, error) {
 		ms, err := a.cfg().Dialer.PeerMembers(ctx, url)
-		i := slices.IndexFunc(ms, func(m etcdapi.Member) bool { return m.ID == rec.Survivor.ID })
-		// The list of this member's own etcd names the survivor too, beside a second voter.
-		another := func(m etcdapi.Member) bool { return m.ID != rec.Survivor.ID && !m.Learner }
-		if i < 0 || slices.ContainsFunc(ms, another) {
+		m, ok := loneVoter(ms, rec.Survivor.ID)
+		if !ok {
 			return etcdapi.Member{}, errors.Join(err, etcdapi.ErrAnotherMember)
 		}
-		return ms[i], nil
+		return m, nil
 	}
 	m, at, err := etcdapi.First(ctx, site.WithoutOwn(slices.Compact(urls)), ask)
 	if err != nil {
@@ -210,6 +208,16 @@ func (a *Agent) findSurvivor(ctx context.Context, rec arbiter.Record) {
 			zap.String("listed", redact.URLs(strings.Join(listed, ","))),
 			zap.String("found", statefile.PublicURL(at)))
 	}
+}
+
+// loneVoter returns the survivor from a member list that is its own. The list of this member's etcd
+// names it too, beside a second voter, and so does that of an etcd on the survivor's empty disk.
+func loneVoter(ms []etcdapi.Member, id uint64) (etcdapi.Member, bool) {
+	voters := slices.DeleteFunc(slices.Clone(ms), func(m etcdapi.Member) bool { return m.Learner })
+	if len(voters) != 1 || voters[0].ID != id {
+		return etcdapi.Member{}, false
+	}
+	return voters[0], true
 }
 
 // diagnose tries the survivor's ports one by one, because gRPC mostly says "deadline exceeded".
@@ -246,10 +254,11 @@ func (a *Agent) diagnose(ctx context.Context, err error) *survivorFailure {
 	for _, url := range s.PeerURLs {
 		g.Go(func() {
 			ms, err := a.cfg().Dialer.PeerMembers(ctx, url)
-			rec := a.search.record.Load()
-			note(url, err, rec != nil && slices.ContainsFunc(ms, func(m etcdapi.Member) bool {
-				return m.ID == rec.Survivor.ID
-			}))
+			alive := false
+			if rec := a.search.record.Load(); rec != nil {
+				_, alive = loneVoter(ms, rec.Survivor.ID)
+			}
+			note(url, err, alive)
 		})
 	}
 	g.Wait()
