@@ -1,6 +1,6 @@
 module twok.invalid/lint
 
-go 1.26.0
+go 1.27.0
 
 require honnef.co/go/tools v0.8.2
 
