@@ -95,7 +95,7 @@ func (s *Sender) send(t *http.Transport, req *http.Request) (*http.Response, err
 	open := func(ctx context.Context) (*http.ClientConn, error) {
 		t := t.Clone()
 		t.DisableKeepAlives = true // closes the connection after the response
-		t.MaxConnsPerHost = 0      // with a limit, Go 1.26 panics when a ClientConn is closed
+		t.MaxConnsPerHost = 0      // with a limit, net/http panics when a ClientConn is closed
 		t.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) {
 			return Dial(ctx, address)
 		}

@@ -201,9 +201,10 @@ func (a *Agent) startWorkers(running, lifetime context.Context) {
 		g.Go(func() { a.serveDigests(ctx) })
 		g.Go(func() { a.keepOffer(ctx) })
 		g.Go(func() { a.provokeSnapshots(ctx) })
-	}
-	if cfg.Mode == daemon.Enforce {
 		g.Go(func() { a.keepNonce(ctx) })
+	}
+	if cfg.Mode == daemon.Enforce && cfg.Etcd.Process().Mode == etcdprocess.ModeSignal {
+		g.Go(func() { a.watchFounding(ctx) })
 	}
 	if cfg.Mode == daemon.Enforce && cfg.Former.URL != "" {
 		g.Go(func() { a.retireFormer(ctx) })

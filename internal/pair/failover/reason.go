@@ -257,7 +257,7 @@ var reasonText = [numReasons]text{
 		"an administrator took one member out of service: twok undrain lets it rejoin"},
 	HandedOver: {"handed-over",
 		"one member handed over when it was stopped: start it, and it rejoins automatically"},
-	StoppedOnLoss: {"stopped-on-loss", "the other member took over, and this etcd stays stopped " +
+	StoppedOnLoss: {"stopped-on-loss", "the other member leads alone, and this etcd stays stopped " +
 		"(--on-loss stop): it rejoins automatically when it reaches the other member"},
 	HoldDown:      {"hold-down", "wait: the link was lost several times within ten minutes"},
 	CatchingUpLog: {"catching-up", "wait: the learner is catching up with the survivor"},

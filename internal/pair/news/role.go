@@ -41,6 +41,7 @@ type Role struct {
 	Sentence  string
 	IsWarning bool // nobody has planned it
 	isAlone   bool // no plan covers the loss of this member
+	hasLeft   bool // as planned; the plan ends before the rejoin does
 }
 
 // RoleOf returns the role of a member that had another one last. A step of a claim or a rejoin is
@@ -91,8 +92,8 @@ func aloneRole(s *failover.State, isPlanned bool) Role {
 func outRole(s *failover.State, isPlanned bool, last Role) Role {
 	otherIsAlone := s.Rec.Survivor.ID != 0 && !s.Rec.Names(s.Obs.Member) && s.Rec.WholeGeneration == 0
 	switch {
-	case otherIsAlone && isPlanned:
-		return Role{Sentence: "this member left the pair as planned"}
+	case otherIsAlone && (isPlanned || last.hasLeft):
+		return Role{Sentence: "this member left the pair as planned", hasLeft: true}
 	case otherIsAlone:
 		return Role{IsWarning: true,
 			Sentence: "the other member took over, and this member is out until it rejoins"}

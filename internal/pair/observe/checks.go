@@ -194,15 +194,15 @@ func (ins *Inspector) runChecks(ctx context.Context) {
 	for {
 		sections := ins.Checks.criticalSections.Load()
 		began := ins.standing()
-		wasBarred := ins.coreIsBarred()
-		if ins.outsideCriticalSection() || ins.fencedAndBarred() {
+		wasBarred, failedOnData := ins.coreIsBarred(), ins.failsOnData()
+		if ins.outsideCriticalSection() || ins.fencedAndHindered() {
 			certs := [2][]byte{
 				presentedCertificate(ins.cfg().Dialer.ClientTLS),
 				presentedCertificate(ins.cfg().Dialer.PeerTLS),
 			}
 			rotated := !bytes.Equal(ownCerts[0], certs[0]) || !bytes.Equal(ownCerts[1], certs[1])
 			outdated := rotated || f.HasGaps() || time.Since(lastDeep) >= deepCheckInterval
-			deep := outdated || ins.Checks.bars()
+			deep := outdated || ins.Checks.bars() || failedOnData
 			ownCerts = certs
 			if deep {
 				lastDeep = time.Now()
@@ -237,6 +237,7 @@ func (ins *Inspector) runChecks(ctx context.Context) {
 		}
 		unchanged := func() bool {
 			return ins.standing() == began && ins.coreIsBarred() == wasBarred &&
+				ins.failsOnData() == failedOnData &&
 				bytes.Equal(ownCerts[0], presentedCertificate(ins.cfg().Dialer.ClientTLS)) &&
 				bytes.Equal(ownCerts[1], presentedCertificate(ins.cfg().Dialer.PeerTLS))
 		}
@@ -281,9 +282,16 @@ func (ins *Inspector) outsideCriticalSection() bool {
 	return !v.Phase.WorksOnData() && v.Phase != failover.Fenced && !v.Locked
 }
 
-// fencedAndBarred says whether the agent keeps etcd down, and a check keeps it from rejoining.
-func (ins *Inspector) fencedAndBarred() bool {
-	return ins.agent.View().Phase == failover.Fenced && ins.Checks.bars()
+// fencedAndHindered says whether the agent keeps etcd down, and a check keeps it from rejoining, or
+// could name what does.
+func (ins *Inspector) fencedAndHindered() bool {
+	return ins.agent.View().Phase == failover.Fenced && (ins.Checks.bars() || ins.failsOnData())
+}
+
+// failsOnData says whether the core has failed to lock or change the data, as on a failing disk.
+func (ins *Inspector) failsOnData() bool {
+	why := ins.agent.View().Record.Why
+	return why == failover.LockFailed || why == failover.RewriteFailed
 }
 
 // awaitsRejoin says whether this member waits to rejoin the survivor.

@@ -17,8 +17,8 @@ import (
 // This file learns from the data directory and from etcd's flags what a silent etcd cannot be asked
 // for: who it is, and whether it would lead alone (P38).
 
-// firstEntryTimeout is how long etcd may take from creating its WAL to writing the first entry.
-const firstEntryTimeout = 2 * time.Second
+// FirstEntryTimeout is how long etcd may take from creating its WAL to writing the first entry.
+const FirstEntryTimeout = 2 * time.Second
 
 // dataWatch notices that a person or etcd has put other data into the data directory.
 type dataWatch struct {
@@ -48,7 +48,7 @@ func (p *Poller) FollowDataDir(claimedIn uint64) {
 	w.reading.Lock()
 	defer w.reading.Unlock()
 	if now := member.IdentifyWAL(p.cfg.DataDir); now != w.wal {
-		w.rereadUntil = time.Now().Add(firstEntryTimeout)
+		w.rereadUntil = time.Now().Add(FirstEntryTimeout)
 		if w.wal != (member.WALIdentity{}) {
 			p.SetFlags(etcdprocess.Flags{}) // whoever replaces the data may change those too
 		}

@@ -117,8 +117,8 @@ func checkInitialCluster(f *Facts) check.Result {
 		return unchecked("start etcd", "not checked: the flags of a running etcd are not known")
 	case p.Flags.Founds && p.Restarter.Pod && strings.HasPrefix(p.Flags.PeerTLS.Cert, kubeadmPKI):
 		// kubeadm writes that flag anew at each upgrade, so a warning could never be put right.
-		return ok("as set by kubeadm: the agent, which starts before the kubelet, keeps etcd from " +
-			"founding a cluster on an empty disk")
+		return ok("as set by kubeadm: on an empty disk the agent, which starts before the kubelet, " +
+			"stops etcd before it has elected itself")
 	case p.Flags.Founds:
 		return warn("", "--initial-cluster lists no other member: on an empty disk etcd would "+
 			"bootstrap a new cluster, and any writes that it acknowledged before the agent stopped it "+
