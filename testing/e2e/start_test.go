@@ -208,10 +208,13 @@ func TestEmptyDiskWithoutAHook(t *testing.T) {
 	p.role("b", "alone")
 	p.CutLink()
 	p.Must(os.RemoveAll(p.memberDir("a")))
-	a.EtcdFlags("--initial-cluster", "a="+a.AdvertisedPeerURL)
+	// The agent has one heartbeat to stop it, which must be enough on a busy machine too.
+	a.EtcdFlags("--initial-cluster", "a="+a.AdvertisedPeerURL, "--heartbeat-interval", "1000",
+		"--election-timeout", "5000")
 	p.Must(a.StartEtcd())
 	p.takesNoWrite("a")
 	p.reason("a", "founded-anew")
+	a.EtcdFlags("--initial-cluster", "a="+a.AdvertisedPeerURL)
 	p.HealLink()
 	p.WaitForWhole()
 }

@@ -347,12 +347,14 @@ func cancelIfSet(cancel context.CancelFunc) {
 	}
 }
 
-// cancelObsolete is called after each step. It ends a call that is in the way of a claim, and one
-// of a rejoin once this member is a voter with a leader.
+// cancelObsolete is called after each step. It ends a call that is in the way of a claim or of a
+// start check, and one of a rejoin once this member is a voter with a leader.
 func (c *callCanceler) cancelObsolete(before, after *failover.State, e failover.Event) {
 	ofRejoin := after.SiteAction == failover.ListMembers || after.SiteAction == failover.Compare
 	inTheWay := e.Kind == failover.Tick && waitsForOther(before.SiteAction) && before.SiteBlocks(e)
-	if after.Phase.HasLeader() && ofRejoin || inTheWay {
+	start := after.Start()
+	mustStop := after.Obs.Running && !after.Locked && start.Lone && !start.Serves && !start.Permit
+	if after.Phase.HasLeader() && ofRejoin || inTheWay || mustStop {
 		cancelIfSet(c.cancelMemberCall)
 	}
 	if after.KeepsPairDown() {
