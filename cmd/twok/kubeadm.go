@@ -75,7 +75,7 @@ the same command on every node.
 The only control-plane node gets the agent if you pass --join or --arbiter.
 
 When a control-plane node is declared lost, its pods are removed from their Services, and those
-that are allowed to run twice get stand-ins on another node. StatefulSet pods and pods with volumes
+labeled twok/failover=stand-in get stand-ins on another node. StatefulSet pods and pods with volumes
 are replaced only with --fence-command; see docs/applications.md.
 
 The command runs all checks first, and rolls back its steps if one of them fails. It is safe to
@@ -138,7 +138,7 @@ func lossSettings(s *nodeloss.Settings) setting.Set {
 		setting.Choice(&s.Mode, "mode", "how the watcher handles a lost node: off, "+
 			"observe (log what would be done) or enforce", daemon.Off, daemon.Observe, daemon.Enforce),
 		setting.Parsed(&s.EvictAfter, "evict-after", "`TIME` from the loss of a control-plane node "+
-			"until its pods that are allowed to run twice get stand-ins, or never",
+			"until its pods labeled twok/failover=stand-in get stand-ins, or never",
 			parseEvictAfter, formatEvictAfter),
 		setting.Text(&s.FenceCommand, "fence-command", "absolute `PATH` of a program that fences a "+
 			"lost node; it receives the node name, and exits with 0 once the node is powered off"),
@@ -376,7 +376,7 @@ The watcher runs the checks periodically, and reports the results at /health and
 an annotation on its Node. It keeps kube-proxy pointed at the proxy as long as every node has
 one, even after "kubeadm upgrade". If twok was installed with --endpoints, it restarts the API
 server once, when all nodes are ready for that. When a control-plane node is declared lost, it
-starts stand-ins for that node's pods and can fence the node; see docs/applications.md.
+starts stand-ins for its labeled pods and can fence the node; see docs/applications.md.
 
 Exit codes:
 0   stopped by a signal

@@ -42,8 +42,8 @@ The Helm chart runs this on each node, alongside "twok proxy"; see docs/watcher.
 cluster, use "twok kubeadm install" instead.
 
 The watcher moves pods' connections off a dead API server. When a control-plane node is declared
-lost, it removes that node's pods from their Services, starts stand-ins for them, and can fence the
-node; see docs/applications.md. "twok check" asks the watchers at --health-listen.
+lost, it removes that node's pods from their Services, starts stand-ins for labeled ones, and can
+fence the node; see docs/applications.md. "twok check" asks the watchers at --health-listen.
 
 Exit codes:
 0   stopped by a signal; with --check, no check failed; with --remove, nothing is left

@@ -543,7 +543,7 @@ func (in *installer) planWatcher(ctx context.Context) error {
 
 func (in *installer) sayWhatIsNew() {
 	in.say("New: when a control-plane node is lost, the watchers remove its pods from their Services.")
-	in.say("After --evict-after they start stand-ins for pods that can safely run twice; " +
+	in.say("After --evict-after they start stand-ins for pods labeled twok/failover=stand-in; " +
 		"--fence-command moves more.")
 	in.say("They also keep CoreDNS on more than one node, "+
 		"and steer pods away from a failed apiserver: %s.",

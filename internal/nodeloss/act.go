@@ -40,7 +40,6 @@ const (
 	noteOn          actKind = "powered-on"
 	noteOnFailed    actKind = "power-on-failed"
 	noteFalseProof  actKind = "false-proof"
-	putBackPod      actKind = "put-back-pod"
 	restorePod      actKind = "restore-pod"
 	republish       actKind = "restore-endpoints"
 	removeTaint     actKind = "remove-taint"
@@ -93,7 +92,6 @@ var kinds = map[actKind]struct {
 	noteOn:          {tidies, "PoweredOn", "the power-on command has succeeded", false},
 	noteOnFailed:    {tidies, "PowerOnFailed", "the node may still be off", true},
 	noteFalseProof:  {tidies, "FalseProof", "the node was reported off, but has not rebooted", true},
-	putBackPod:      {tidies, "PodsPutBack", "put pods back into their ReplicaSets", false},
 	restorePod:      {tidies, "PodsRestored", "removed the not-ready marks from pods", false},
 	republish:       {tidies, "EndpointsRestored", "put pods back into EndpointSlices", false},
 	removeTaint:     {tidies, "InService", "removed twok's taints", false},

@@ -1,13 +1,11 @@
 package nodeloss
 
 import (
-	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"twok/internal/kube"
-	"twok/internal/nodeloss/placement"
 )
 
 // heartbeatPatience is how long the note of a loss waits for the watcher of a node whose kubelet is
@@ -20,14 +18,6 @@ func (r *round) actOnReturn(s *subject) {
 		if isMarked(p) && !kube.IsTerminating(p) {
 			r.propose(s, act{kind: restorePod, object: p})
 		}
-		// Its ReplicaSet then has one pod too many, and would delete one that is not ready.
-		if isReleased(p) && (r.steady[p.UID] || r.sinceStep(s) >= returnPatience) {
-			r.propose(s, act{kind: putBackPod, object: p})
-		}
-	}
-	if slices.ContainsFunc(s.pods, isReleased) {
-		r.wantsCatalog = true
-		r.wantsCensus = true
 	}
 	// A person may have set the taint out-of-service on a node that twok has not found lost.
 	ready, _ := kube.NodeReady(s.Node)
@@ -46,8 +36,7 @@ func (r *round) actOnReturn(s *subject) {
 func (r *round) endLoss(s *subject) {
 	l := s.loss
 	isAnswered := !l.asksFor(s.heartbeat) || r.sinceStep(s) >= heartbeatPatience
-	isTidy := r.hasSlices && !r.awaits(s, restorePod, republish) && !hasOwnTaint(s.Node) &&
-		!slices.ContainsFunc(s.pods, isReleased)
+	isTidy := r.hasSlices && !r.awaits(s, restorePod, republish) && !hasOwnTaint(s.Node)
 	switch {
 	case l.Proved && s.answersFromSameBoot():
 		l.Proved = false
@@ -85,5 +74,3 @@ func isMarked(p *corev1.Pod) bool {
 	ready, _ := kube.PodReady(p)
 	return ready.Reason == markReason && ready.Status == corev1.ConditionFalse
 }
-
-func isReleased(p *corev1.Pod) bool { return placement.IsReleased(p) && !kube.IsTerminating(p) }

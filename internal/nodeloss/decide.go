@@ -117,8 +117,6 @@ type round struct {
 	dispensable, steady map[types.UID]bool
 	sets                map[types.UID]*replicas
 	standInFor          map[types.UID]*corev1.Pod // those that stay
-	// silentInstances are the pods of databases on nodes that do not answer, and may still run.
-	silentInstances []*corev1.Pod
 }
 
 // subject is a Node with its notes.
@@ -216,7 +214,6 @@ func newRound(v view, h history) *round {
 	}
 	if v.catalog != nil && !v.census.at.IsZero() {
 		r.cluster = placement.Of(v.nodes, v.census.pods, v.catalog)
-		r.observeInstances()
 		r.observeReplicas()
 	}
 	r.observeSuspicions()
@@ -262,18 +259,4 @@ func (r *round) subjectNamed(name string) *subject {
 		return r.subjects[i]
 	}
 	return nil
-}
-
-// observeInstances also counts a worker that has no verdict.
-func (r *round) observeInstances() {
-	silent := map[string]bool{}
-	for _, s := range r.subjects {
-		silent[s.Name] = (s.isLost() || s.reach.Suspect() || s.isUnheard()) && !s.loss.Proved
-	}
-	for _, p := range r.census.pods {
-		_, isInstance := r.catalog.DatabaseOf(p)
-		if isInstance && silent[p.Spec.NodeName] && !kube.IsTerminating(p) {
-			r.silentInstances = append(r.silentInstances, p)
-		}
-	}
 }

@@ -14,6 +14,7 @@
 // (back.go). All that the next controller must know is in the Nodes (notes.go) and the pods, so any
 // of them can go on.
 //
-// The rule is that without proof that a node is off, twok deletes only what it has created.
+// The rule is that without proof that a node is off, twok creates a pod only if its owner has asked
+// for that, and deletes only what it has created.
 // docs/design/node-loss.md has the invariants N1 to N10 that follow from it, with their reasons.
 package nodeloss

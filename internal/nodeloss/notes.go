@@ -40,8 +40,8 @@ type heartbeat struct {
 	Stopped  bool        `json:"stopped,omitempty"`
 	Fences   bool        `json:"fences,omitempty"`    // the watcher has a fence command
 	PowersOn bool        `json:"powers_on,omitempty"` // and a power-on command
-	Mode     daemon.Mode `json:"mode,omitempty"`      // empty: it is of 0.3.0
-	StandIns bool        `json:"stand_ins,omitempty"` // false: it is of 0.4.0 or earlier
+	Mode     daemon.Mode `json:"mode,omitempty"`
+	StandIns bool        `json:"stand_ins,omitempty"` // always true, which 0.5.0 expects
 	// MayBeDown says that the watcher's silence shows no stall. It then names in Hangs the challenge,
 	// by its Renewed, for which the disk or the runtime has not responded.
 	MayBeDown bool   `json:"may_be_down,omitempty"`
@@ -162,8 +162,8 @@ func IsExempt(n *corev1.Node) bool { return n.Labels[placement.PolicyLabel] != "
 type State struct {
 	Watched bool // its watcher answers suspicions, so that it can be found lost
 	// Of that watcher.
-	Mode                       daemon.Mode
-	Fences, PowersOn, StandIns bool
+	Mode             daemon.Mode
+	Fences, PowersOn bool
 
 	Lost         bool
 	Stalled      bool // it is lost although it is reached
@@ -185,6 +185,5 @@ func StateOf(n *corev1.Node) State {
 		PowersOn: h.PowersOn, Lost: hasLoss && !l.Back && l.asksFor(h), Fence: l.Fence,
 		FencedBy: l.By, MayGoOff: l.mayTakeEffect(), FalseProof: falseProof, Stalled: l.Stalled,
 		FenceFails:   !l.Proved && (l.Fence.IsUnproved() || l.Fence == Fencing && l.Attempts > 1),
-		PowerOnFails: l.Fence == PoweringOn && l.PowerOnFailures > 0, OwnTaint: hasOwnTaint(n),
-		StandIns: h.StandIns}
+		PowerOnFails: l.Fence == PoweringOn && l.PowerOnFailures > 0, OwnTaint: hasOwnTaint(n)}
 }

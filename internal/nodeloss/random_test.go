@@ -36,7 +36,7 @@ func TestRandomFaults(t *testing.T) {
 		})
 	}
 	for kind := range kinds {
-		if isRare := kind == noteFalseProof || kind == disconnect || kind == putBackPod; counts[kind] == 0 &&
+		if isRare := kind == noteFalseProof || kind == disconnect; counts[kind] == 0 &&
 			!isRare && played >= 60 {
 			t.Errorf("no schedule has the act %s", kind)
 		}

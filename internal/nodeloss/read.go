@@ -1,7 +1,6 @@
 package nodeloss
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -24,7 +23,6 @@ const (
 		"?labelSelector=apiserver.kubernetes.io/identity=kube-apiserver"
 	otherLeasesPath = "/apis/coordination.k8s.io/v1/leases" +
 		"?fieldSelector=metadata.namespace!=kube-node-lease"
-	releasedPath = kube.ActivePodsPath + "&labelSelector=" + placement.ReleasedLabel
 	standInsPath = "/api/v1/pods?labelSelector=" + placement.StandInLabel
 	// sweepInterval is the time between two searches for pods of a loss that no Node shows. A person
 	// may have deleted the notes, and a slow write may have come after the node's return.
@@ -66,10 +64,8 @@ func (c *controller) read(ctx context.Context) (v view, err error) {
 func (c *controller) readAroundLosses(ctx context.Context, v *view) (err error) {
 	api := c.api.Client
 	leftOver := c.leftOver.latest()
-	concerned := slices.DeleteFunc(slices.Clone(v.nodes), func(n *corev1.Node) bool {
-		isThere := func(p *corev1.Pod) bool { return p.Spec.NodeName == n.Name && isReleased(p) }
-		return !isConcerned(n) && !slices.ContainsFunc(leftOver, isThere)
-	})
+	concerned := slices.DeleteFunc(slices.Clone(v.nodes),
+		func(n *corev1.Node) bool { return !isConcerned(n) })
 	if len(concerned) == 0 && len(leftOver) == 0 && !c.plan.wantsCensus {
 		return nil
 	}
@@ -105,12 +101,9 @@ func readStandIns(ctx context.Context, api *kube.Client) ([]*corev1.Pod, error) 
 	return slices.DeleteFunc(pods, func(p *corev1.Pod) bool { return !placement.IsStandIn(p) }), err
 }
 
-// readLeftOver returns the stand-ins and the released pods.
 func readLeftOver(ctx context.Context, api *kube.Client) ([]*corev1.Pod, error) {
-	standIns, standInsErr := readStandIns(ctx, api)
-	released, err := kube.List[*corev1.Pod](ctx, api, releasedPath)
-	return slices.DeleteFunc(append(standIns, released...), kube.IsTerminating),
-		cmp.Or(standInsErr, err)
+	standIns, err := readStandIns(ctx, api)
+	return slices.DeleteFunc(standIns, kube.IsTerminating), err
 }
 
 // background is a read that takes seconds in a large cluster, and so runs beside the loop.

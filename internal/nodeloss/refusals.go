@@ -61,13 +61,12 @@ var refusals = []refusal{
 	{"etcd-unknown", all(adds | fences), proposal.lacksEtcd, "the state of etcd is not known"},
 	{"maintenance", all(adds | fences), proposal.isMaintenance, maintenance},
 	{"spared", all(adds | fences), proposal.isSpared, "its outage is planned"},
-	{"database", only(addStandIn), proposal.wouldFailOver,
-		"this operator would fail over a database that may come back with the node"},
-	{"enough", only(addStandIn), proposal.needsNoStandIn,
-		"its ReplicaSet has enough pods, or another one waits for the quota"},
+	{"enough", only(addStandIn), proposal.needsNoStandIn, "its ReplicaSet has enough pods"},
 
 	{"by-hand", all(fences | powersOn), proposal.isFencedByHand, "it was fenced manually"},
 	{"no-gain", all(fences), proposal.helpsNoPod, "fencing it would not allow any pod to move"},
+	{"csi-driver", all(fences), proposal.mayLoseVolume, "it uses a CSI driver without the label " +
+		placement.FenceLabel + "=" + placement.FenceSafe},
 	{"never-reached", all(fences | powersOn), proposal.mayBeBooting,
 		"it has not been reachable since this machine booted"},
 	{"stalled", all(fences), proposal.isStalled, "it is stalled, but still responds"},
@@ -162,7 +161,7 @@ func (p proposal) runsOnlyOnce() bool { return p.treatment().Way != placement.Re
 
 func (p proposal) isTooEarly() bool {
 	switch {
-	case p.a.kind == addStandIn && p.cluster == nil: // the databases are not known yet
+	case p.a.kind == addStandIn && p.cluster == nil: // the other replicas are not known yet
 		return true
 	case p.a.kind == addStandIn && (p.treatment().Immediate || p.s.loss.Proved):
 		return false
@@ -194,15 +193,14 @@ func announcesShutdown(n *corev1.Node) bool {
 // takesPods says whether the successor of a deleted pod could be scheduled to the lost node.
 func (p proposal) takesPods() bool { return p.awaits(p.s, stopScheduling) }
 
-func (p proposal) wouldFailOver() bool {
-	return p.catalog.WouldFailOver(p.a.pod(), p.silentInstances, p.census.pods)
-}
-
 func (p proposal) needsNoStandIn() bool {
 	uid := p.a.origin.Set
 	set := p.replicasOf(uid)
-	return p.cluster == nil || set.elsewhere+set.standIns >= p.catalog.Workloads[uid].Replicas ||
-		p.catalog.QuotaIsWanted(uid, p.a.pod(), false)
+	return p.cluster == nil || set.elsewhere+set.standIns >= p.catalog.Workloads[uid].Replicas
+}
+
+func (p proposal) mayLoseVolume() bool {
+	return p.catalog == nil || len(p.catalog.UndeclaredDrivers(p.s.pods)) > 0
 }
 
 func (p proposal) isFencedByHand() bool {

@@ -71,14 +71,9 @@ func TestEachRefusalIsASoleCause(t *testing.T) {
 		"starting": {markPod, "web",
 			func(p proposal) { p.s.reach = suspicion.Reachability{Misses: 9, SilentSince: p.at} }},
 		"stalled": {startFence, "", func(p proposal) { p.s.loss = loss{sign: p.s.stallSign(), Stalled: true} }},
-		"database": {addStandIn, "web", func(p proposal) {
-			instance := p.census.pods[3] // operated
-			instance.Labels["app.kubernetes.io/managed-by"] = "web"
-			instance.Spec.Volumes = make([]corev1.Volume, 1)
-			instance.Spec.Volumes[0].PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{}
-			p.a.pod().Labels["app.kubernetes.io/name"] = "web"
-			p.silentInstances = []*corev1.Pod{instance}
-			p.census.pods = append(p.census.pods, &corev1.Pod{ObjectMeta: instance.ObjectMeta})
+		"csi-driver": {startFence, "", func(p proposal) {
+			p.s.pods[1].Spec.Volumes = []corev1.Volume{
+				{VolumeSource: corev1.VolumeSource{CSI: &corev1.CSIVolumeSource{Driver: "replicated"}}}}
 		}},
 		"exempt":     {freeLease, "", func(p proposal) { p.s.Labels[label] = "never" }},
 		"left-alone": {markPod, "web", func(p proposal) { p.a.pod().Labels[label] = "never" }},

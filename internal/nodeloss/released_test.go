@@ -4,20 +4,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-
-	"twok/internal/kube"
-	"twok/internal/nodeloss/placement"
 )
 
 // This file stores what a release writes into Nodes and pods, for testing/repo/compat, and reads
@@ -31,9 +25,6 @@ type storedNode struct {
 	Taints      []corev1.Taint
 	State       State // as the release has read it
 }
-
-// storedPod is one pod before a loss, and after 0.4.0 has released it.
-type storedPod struct{ Before, Released *corev1.Pod }
 
 // recordedLosses together write every annotation, and every state of a fence.
 var recordedLosses = map[string]func(w *world, a *machine){
@@ -109,13 +100,13 @@ func store[T map[string]storedNode | *corev1.Pod](t *testing.T, file string, val
 }
 
 // eachStored calls f with a file of each release that has it.
-func eachStored[T map[string]storedNode | storedPod](t *testing.T, name string, f func(T)) {
+func eachStored(t *testing.T, name string, f func(map[string]storedNode)) {
 	files, err := filepath.Glob(storedLosses + name)
 	if err != nil || len(files) == 0 {
 		t.Fatalf("there is no %s: %v", storedLosses+name, err)
 	}
 	for _, file := range files {
-		var value T
+		var value map[string]storedNode
 		text, err := os.ReadFile(file)
 		if err == nil {
 			err = json.Unmarshal(text, &value)
@@ -125,53 +116,6 @@ func eachStored[T map[string]storedNode | storedPod](t *testing.T, name string, 
 		}
 		f(value)
 	}
-}
-
-// written is a pod after an API has applied the merge patch of an act.
-func written(t *testing.T, kind actKind, before *corev1.Pod) *corev1.Pod {
-	t.Helper()
-	patches := make(chan kube.MergePatch, 1)
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var p kube.MergePatch
-		if err := json.NewDecoder(r.Body).Decode(&p); err != nil {
-			http.Error(w, err.Error(), http.StatusBadRequest)
-			return
-		}
-		patches <- p
-		fmt.Fprint(w, `{"metadata":{"resourceVersion":"next"}}`)
-	}))
-	defer server.Close()
-	api := &kube.Client{Kubeconfig: filepath.Join(t.TempDir(), "kubeconfig")}
-	defer api.Close()
-	err := os.WriteFile(api.Kubeconfig, []byte(`{current-context: x, contexts: [{name: x, context: `+
-		`{cluster: x}}], clusters: [{name: x, cluster: {server: "`+server.URL+`"}}]}`), 0o600)
-	if err == nil {
-		err = write(t.Context(), api, act{kind: kind, node: nodeNamed("a"), object: before})
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	change, after := (<-patches).Meta, before.DeepCopy()
-	after.Labels = patched(after.Labels, change.Labels)
-	after.Annotations = patched(after.Annotations, change.Annotations)
-	if change.Owners != nil {
-		after.OwnerReferences = change.Owners
-	}
-	return after
-}
-
-func patched(texts map[string]string, patch map[string]*string) map[string]string {
-	for key, text := range patch {
-		switch {
-		case text == nil:
-			delete(texts, key)
-		case texts == nil:
-			texts = map[string]string{key: *text}
-		default:
-			texts[key] = *text
-		}
-	}
-	return texts
 }
 
 // Each stored annotation is read with every field, and means what it meant.
@@ -209,10 +153,8 @@ func rewritten[T heartbeat | suspicions | sign | loss](n *corev1.Node, key strin
 }
 
 // The watchers are upgraded at each stored moment of a loss. When the node is back, they take back
-// all that the release has written, and its released pod too.
+// all that the release has written.
 func TestLossOfARelease(t *testing.T) {
-	var released *corev1.Pod
-	eachStored(t, "pod.json", func(p storedPod) { released = p.Released })
 	eachStored(t, "nodes.json", func(nodes map[string]storedNode) {
 		for moment, stored := range nodes {
 			t.Run(moment, func(t *testing.T) {
@@ -226,25 +168,9 @@ func TestLossOfARelease(t *testing.T) {
 				if l, _ := noteOf[loss](n, lossAnnotation); l.Proved {
 					w.machine("a").proved[l.sign] = true
 				}
-				web := w.editPod(w.pod("web"))
-				web.Labels = released.Labels
-				web.OwnerReferences = released.OwnerReferences
 				w.machine("a").boot++ // a stored heartbeat may be of the second boot
 				w.calm(t)
 			})
-		}
-	})
-}
-
-// A pod that a release has released is put back as it was, with a cost that keeps it.
-func TestStoredPods(t *testing.T) {
-	eachStored(t, "pod.json", func(p storedPod) {
-		if !isReleased(p.Released) || placement.ParentOf(p.Released).UID != "web" {
-			t.Fatalf("%+v is not taken for a released pod of its ReplicaSet", p.Released.ObjectMeta)
-		}
-		p.Before.Annotations = map[string]string{corev1.PodDeletionCost: "1"}
-		if back := written(t, putBackPod, p.Released); !reflect.DeepEqual(back, p.Before) {
-			t.Errorf("%+v is put back as %+v", p.Before.ObjectMeta, back.ObjectMeta)
 		}
 	})
 }

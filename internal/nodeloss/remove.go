@@ -44,16 +44,10 @@ func Remove(ctx context.Context, admin *kube.Client, self string, isControlPlane
 	goesOn := func(n *corev1.Node) bool {
 		return kube.IsControlPlane(n) && kube.IsNodeReady(n) && StateOf(n).Watched && !StateOf(n).Lost
 	}
-	// A watcher of 0.4.0 does not know stand-ins. One of 0.3.0 knows neither released pods, nor the
-	// taint twok/lost, nor the role.
-	keepsStandIns := func(n *corev1.Node) bool { return goesOn(n) && StateOf(n).StandIns }
-	tidiesUp := func(n *corev1.Node) bool { return goesOn(n) && StateOf(n).Mode != "" }
-	if !slices.ContainsFunc(nodes, keepsStandIns) {
-		if err := takeBack(ctx, admin, own, nodes, !slices.ContainsFunc(nodes, tidiesUp)); err != nil {
+	if !slices.ContainsFunc(nodes, goesOn) {
+		if err := takeBack(ctx, admin, own, nodes); err != nil {
 			return err
 		}
-	}
-	if !slices.ContainsFunc(nodes, goesOn) {
 		return removeAllNotes(ctx, admin, nodes)
 	}
 	for _, n := range nodes {
@@ -80,7 +74,7 @@ func RemoveEverywhere(ctx context.Context, api *kube.Client) (names []string, er
 	if err != nil {
 		return nil, err
 	}
-	if err := undoActs(ctx, api, &corev1.Node{}, nodes, true); err != nil {
+	if err := undoActs(ctx, api, &corev1.Node{}, nodes); err != nil {
 		return nil, err
 	}
 	if err := removeAllNotes(ctx, api, nodes); err != nil {
@@ -108,9 +102,6 @@ func readUnwatched(ctx context.Context, api *kube.Client) ([]*corev1.Node, error
 	}
 	for _, n := range nodes {
 		if h, has := noteOf[heartbeat](n, heartbeatAnnotation); has {
-			if mayRunWithoutAnswering(n, h) {
-				return nil, fmt.Errorf("%w on %s", ErrStillWatched, n.Name)
-			}
 			h.Asked = true
 			err = cmp.Or(err, annotate(ctx, api, n, map[string]string{heartbeatAnnotation: textOf(h)}))
 		}
@@ -127,33 +118,37 @@ func readUnwatched(ctx context.Context, api *kube.Client) ([]*corev1.Node, error
 	return nodes, err
 }
 
-// mayRunWithoutAnswering is true for a watcher of 0.4.0, which does not know the field. Nobody can
-// stop one whose node is dead.
-func mayRunWithoutAnswering(n *corev1.Node, h heartbeat) bool {
-	return !h.StandIns && !h.Stopped && kube.IsNodeReady(n) && !isConcerned(n)
-}
-
-func undoActs(ctx context.Context, admin *kube.Client, own *corev1.Node, nodes []*corev1.Node,
-	everything bool) error {
-	pods, err := readLeftOver(ctx, admin)
+// undoActs leaves the marks of pods to their kubelets.
+func undoActs(ctx context.Context, admin *kube.Client, own *corev1.Node,
+	nodes []*corev1.Node) error {
+	standIns, err := readLeftOver(ctx, admin)
 	if err != nil {
 		return err
 	}
-	for _, a := range decideRemoval(own, nodes, pods, everything) {
-		if err := write(ctx, admin, a); err != nil {
+	for _, p := range standIns {
+		if err := write(ctx, admin, act{kind: removeStandIn, node: own, object: p}); err != nil {
+			return err
+		}
+	}
+	for _, n := range nodes {
+		if !hasOwnTaint(n) {
+			continue
+		}
+		err := write(ctx, admin, act{kind: removeTaint, node: n, object: n, taints: withoutOwnTaints(n)})
+		if err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func takeBack(ctx context.Context, admin *kube.Client, own *corev1.Node, nodes []*corev1.Node,
-	everything bool) error {
-	if err := undoActs(ctx, admin, own, nodes, everything); err != nil {
+func takeBack(ctx context.Context, admin *kube.Client, own *corev1.Node,
+	nodes []*corev1.Node) error {
+	if err := undoActs(ctx, admin, own, nodes); err != nil {
 		return err
 	}
 	err := admin.Delete(ctx, classesPath+"/"+placement.StandInClass, kube.DeleteOptions{})
-	if err != nil || !everything {
+	if err != nil {
 		return err
 	}
 	return revoke(ctx, admin)
@@ -172,24 +167,6 @@ func removeAllNotes(ctx context.Context, admin *kube.Client, nodes []*corev1.Nod
 	_, err := admin.Request(ctx, http.MethodDelete,
 		eventsPath+"?fieldSelector=source="+eventSource, nil)
 	return err
-}
-
-// decideRemoval leaves the marks of pods to their kubelets.
-func decideRemoval(own *corev1.Node, nodes []*corev1.Node, leftOver []*corev1.Pod,
-	everything bool) (acts []act) {
-	for _, p := range leftOver {
-		if placement.IsStandIn(p) {
-			acts = append(acts, act{kind: removeStandIn, node: own, object: p})
-		} else if everything {
-			acts = append(acts, act{kind: putBackPod, node: own, object: p})
-		}
-	}
-	for _, n := range nodes {
-		if hasOwnTaint(n) && everything {
-			acts = append(acts, act{kind: removeTaint, node: n, object: n, taints: withoutOwnTaints(n)})
-		}
-	}
-	return acts
 }
 
 // annotate writes only if something changes.

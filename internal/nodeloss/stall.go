@@ -2,7 +2,6 @@ package nodeloss
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"twok/internal/kube"
@@ -42,16 +41,11 @@ func (s *subject) stallSign() sign {
 	return sign{s.heartbeat.Boot, s.heartbeat.Count, s.apiserver.Text}
 }
 
-// mayBeChallenged leaves a silent node to its suspicion. A watcher of 0.3.0 would not answer, and
-// would take a stall for a loss that has ended.
+// mayBeChallenged leaves a silent node to its suspicion.
 func (r *round) mayBeChallenged(s *subject) bool {
-	isOlder := func(o *subject) bool {
-		return kube.IsControlPlane(o.Node) && o.hasHeartbeat && o.heartbeat.Mode == ""
-	}
 	hasWitnesses := s.hasHeartbeat && !s.heartbeat.Stopped && s.apiserver.Text != ""
 	isReached := s.reach.EverReached && !s.reach.Silent()
-	return kube.IsControlPlane(s.Node) && hasWitnesses && isReached && !s.hasLoss &&
-		!slices.ContainsFunc(r.subjects, isOlder)
+	return kube.IsControlPlane(s.Node) && hasWitnesses && isReached && !s.hasLoss
 }
 
 func (r *round) observeChallenges() {

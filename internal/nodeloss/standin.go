@@ -13,7 +13,7 @@ import (
 	"twok/internal/nodeloss/placement"
 )
 
-// This file adds a stand-in for each lost pod that may run twice, and removes it when the
+// This file adds a stand-in for each lost pod that has asked for one, and removes it when the
 // ReplicaSet's own pods serve (N4).
 
 const (
@@ -116,15 +116,23 @@ func (r *round) mayHost(node string) bool {
 	return s != nil && kube.IsNodeReady(s.Node) && !r.isGone(node)
 }
 
+// oldPod returns nil if the pod is gone, or its node is not lost any more.
+func (r *round) oldPod(o placement.Origin) *corev1.Pod {
+	if i := slices.IndexFunc(r.pods, func(p *corev1.Pod) bool { return p.UID == o.Pod }); i >= 0 {
+		return r.pods[i]
+	}
+	return nil
+}
+
 // whyUnfit says why another stand-in might do better, or nothing.
 func (r *round) whyUnfit(p *corev1.Pod, o placement.Origin) string {
 	isBack := func(node string) bool { return r.reach[node].LastProbeOK && r.mayHost(node) }
 	wouldRetry := r.Mode == daemon.Enforce && !slices.Contains(r.lost, r.self)
-	old := slices.IndexFunc(r.pods, func(p *corev1.Pod) bool { return p.UID == o.Pod })
+	old := r.oldPod(o)
 	switch host := r.subjectNamed(p.Spec.NodeName); {
 	case kube.IsDone(p):
 		return "it has ended"
-	case old >= 0 && placement.MissingContainer(p, r.pods[old]) != "":
+	case old != nil && placement.MissingContainer(p, old) != "":
 		return "it lacks a container"
 	case host == nil && slices.ContainsFunc(o.Avoids, isBack) && wouldRetry:
 		return "it is not scheduled, and a node is back"
@@ -148,8 +156,8 @@ func (r *round) whyNeedless(p *corev1.Pod, o placement.Origin) string {
 		return "the old pod serves again"
 	case set.steady+set.standIns >= r.catalog.Workloads[o.Set].Replicas:
 		return "its ReplicaSet has enough pods"
-	case r.catalog.QuotaIsWanted(o.Set, p, kube.Serves(p)):
-		return "another ReplicaSet needs its quota"
+	case r.catalog.RefusesStandIn(cmp.Or(r.oldPod(o), p), o.Set):
+		return "the label " + placement.PolicyLabel + " forbids it"
 	case !set.hasLostPod && r.at.Sub(r.next.backSince[o.Set]) >= patience:
 		return "the loss is over"
 	}
@@ -166,7 +174,7 @@ func (r *round) addStandIns(s *subject) {
 	for _, p := range s.pods {
 		last := cmp.Or(r.next.standIn[p.UID], r.before.standIn[p.UID])
 		r.next.standIn[p.UID] = last
-		isReplaced := kube.IsTerminating(p) || isReleased(p) || r.standInFor[p.UID] != nil
+		isReplaced := kube.IsTerminating(p) || r.standInFor[p.UID] != nil
 		if isReplaced || r.at.Sub(last.Since) < standInPause {
 			continue
 		}
@@ -185,12 +193,11 @@ func (r *round) awaitsScheduler(old *corev1.Pod) bool {
 	return p != nil && p.Spec.NodeName == "" && !r.lacksRoom(old)
 }
 
-// lacksRoom says whether a quota or the scheduler keeps a pod's stand-in from starting.
+// lacksRoom says whether admission or the scheduler keeps a pod's stand-in from starting.
 func (r *round) lacksRoom(old *corev1.Pod) bool {
 	if p := r.standInFor[old.UID]; p != nil {
 		return slices.ContainsFunc(p.Status.Conditions,
 			func(c corev1.PodCondition) bool { return c.Reason == corev1.PodReasonUnschedulable })
 	}
-	err := r.rejected[actKey{addStandIn, old.UID}]
-	return err != nil && placement.SaysQuotaIsFull(err.Error())
+	return r.rejected[actKey{addStandIn, old.UID}] != nil
 }

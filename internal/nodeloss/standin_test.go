@@ -76,13 +76,14 @@ func TestWhenAStandInGoes(t *testing.T) {
 		"scaled to zero": {func(w *world) {
 			w.editSet(func(s *placement.Workload) { s.Replicas = 0 })
 		}, 0, 2},
-		"another Deployment needs the quota": {func(w *world) {
-			w.catalog.OverQuota = []placement.Shortage{{Set: "pinned", Resources: []string{"pods"}}}
-			w.after(25*time.Second, func() { w.setPodReady(w.standIn(), corev1.ConditionFalse, "") })
-		}, 25, 27},
-		"a rollout needs the quota": {func(w *world) {
-			w.catalog.Workloads["next"] = w.catalog.Workloads["web"]
-			w.catalog.OverQuota = []placement.Shortage{{Set: "next", Resources: []string{"pods"}}}
+		"the namespace says never": {func(w *world) {
+			w.catalog.Namespaces[""].Labels[placement.PolicyLabel] = "never"
+		}, 0, 2},
+		"the old pod says never": {func(w *world) {
+			w.editPod(w.pod("web")).Labels[placement.PolicyLabel] = "never"
+		}, 0, 2},
+		"the template says never": {func(w *world) {
+			w.catalog.Workloads["dweb"] = placement.Workload{Policy: placement.Never}
 		}, 0, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -189,17 +190,14 @@ func TestKubeletThatRejectsEachStandIn(t *testing.T) {
 	}
 }
 
-// A watcher of 0.4.0 releases the pod that has a stand-in, and is upgraded before it evicts it.
-func TestBesideAWatcherThatReleases(t *testing.T) {
-	w := withStandIn(t, "a b c")
-	old := w.editPod(w.pod("web"))
-	w.editNode("a").Spec.Taints = []corev1.Taint{placement.LostTaint}
-	old.Labels = map[string]string{placement.ReleasedLabel: "1"}
-	w.run(time.Minute)
-	if w.standIn() != nil || w.count(addStandIn) != 1 || !slices.ContainsFunc(w.pods, isReleased) {
+func TestNoStandInWithoutConsent(t *testing.T) {
+	w := started("a b")
+	w.undeploy("stateful", "recreate")
+	w.catalog.Namespaces[""].Labels = nil
+	w.cut(w.machine("a"))
+	w.run(3 * time.Minute)
+	if w.count(addStandIn, startFence, deletePod) != 0 || w.count(markPod) == 0 {
 		t.Errorf("%v", w.trace)
 	}
-	if w.calm(t); w.pod("web").UID != old.UID {
-		t.Error("the old pod is gone")
-	}
+	w.calm(t)
 }

@@ -72,7 +72,8 @@ func schedulerPod(args ...string) *corev1.Pod {
 
 func (w *world) deploy() {
 	w.apps = slices.Clone(apps)
-	w.catalog = &placement.Catalog{Namespaces: map[string]*corev1.Namespace{"": {}},
+	w.catalog = &placement.Catalog{Namespaces: map[string]*corev1.Namespace{"": {ObjectMeta: metav1.ObjectMeta{
+		Labels: map[string]string{placement.PolicyLabel: string(placement.StandIn)}}}},
 		Services:  map[string]*corev1.Service{"/shared": {}, "/local": {}},
 		Workloads: map[types.UID]placement.Workload{}}
 	for _, a := range w.apps {
@@ -294,12 +295,10 @@ func (w *world) monitor(m *machine) {
 // scale deletes in a ReplicaSet's order. Among equals it takes the oldest, which is the worst case.
 func (w *world) scale(a app) {
 	own := slices.DeleteFunc(slices.Clone(w.pods), func(p *corev1.Pod) bool {
-		return p.Name != a.name || placement.IsReleased(p) ||
-			a.owner == "ReplicaSet" && kube.IsTerminating(p)
+		return p.Name != a.name || a.owner == "ReplicaSet" && kube.IsTerminating(p)
 	})
 	worth := func(p *corev1.Pod) string { // "false" sorts before "true"
-		return fmt.Sprint(p.Spec.NodeName != "", kube.IsPodReady(p),
-			p.Annotations[corev1.PodDeletionCost])
+		return fmt.Sprint(p.Spec.NodeName != "", kube.IsPodReady(p))
 	}
 	switch {
 	case len(own) == 0 && a.owner != "":

@@ -249,7 +249,6 @@ func (w *world) calm(t *testing.T) {
 	for _, p := range w.pods {
 		w.require(kube.Serves(p), string(p.UID), "does not serve on", p.Spec.NodeName)
 		w.require(!placement.IsStandIn(p), string(p.UID), "is left")
-		w.require(!placement.IsReleased(p), string(p.UID), "is still released")
 	}
 	for _, a := range w.apps {
 		w.require(len(w.hosts(a.name)) == 1, a.name, "runs on", fmt.Sprint(w.hosts(a.name)))

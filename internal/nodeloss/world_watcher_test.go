@@ -143,7 +143,7 @@ func (w *world) read(m *machine, x *watcher) *view {
 		v.nodes = append(v.nodes, w.nodes[o.name])
 		isRead := isConcerned(w.nodes[o.name])
 		for _, p := range w.pods {
-			if p.Spec.NodeName == o.name && (isRead || isReleased(p)) {
+			if p.Spec.NodeName == o.name && isRead {
 				v.pods = append(v.pods, p)
 			}
 		}
@@ -200,9 +200,6 @@ func (w *world) apply(by *machine, a act) {
 		w.editLeader().Spec.HolderIdentity = nil
 	case addStandIn:
 		w.createStandIn(a)
-	case putBackPod:
-		w.editPod(p).Labels = map[string]string{hashLabel: "1"}
-		w.editPod(p).Annotations = map[string]string{corev1.PodDeletionCost: "1"}
 	case removeStandIn, deletePod:
 		w.terminate(p)
 	case forcePod:

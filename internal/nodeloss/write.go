@@ -1,12 +1,10 @@
 package nodeloss
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -43,8 +41,6 @@ func write(ctx context.Context, api *kube.Client, a act) error {
 		return w.edit(leases+a.object.GetName(), kube.Set("/spec/holderIdentity", ""))
 	case addStandIn:
 		return w.createStandIn(a)
-	case putBackPod:
-		return w.putBack(pod)
 	case removeStandIn, deletePod: // without a grace period it would be gone at once
 		return w.delete(pod, max(1, ptr.Deref(pod.Spec.TerminationGracePeriodSeconds, 0)))
 	case forcePod:
@@ -125,6 +121,7 @@ func TryStandIn(ctx context.Context, api *kube.Client, old *corev1.Pod, name str
 		return nil, err
 	}
 	p := placement.NewStandIn(name, set, o)
+	placement.PinImages(p, old)
 	admitted, err := kube.Exchange[corev1.Pod](ctx, api, http.MethodPost,
 		"/api"+namespace+"/pods?dryRun=All", p)
 	if err != nil {
@@ -135,22 +132,6 @@ func TryStandIn(ctx context.Context, api *kube.Client, old *corev1.Pod, name str
 			"check the webhook that injects it", kube.NameOf(old), name)
 	}
 	return p, nil
-}
-
-// putBack gives a pod that a watcher of 0.4.0 has released back to its ReplicaSet. Its cost makes
-// the ReplicaSet delete the replacement, unless only that one is ready.
-func (w writer) putBack(pod *corev1.Pod) error {
-	p := kube.PatchOf(w.read)
-	p.Annotate(corev1.PodDeletionCost, cmp.Or(pod.Annotations[corev1.PodDeletionCost], "1"))
-	p.Meta.Labels = map[string]*string{placement.ReleasedLabel: nil,
-		appsv1.DefaultDeploymentUniqueLabelKey: new(pod.Labels[placement.ReleasedLabel])}
-	p.Meta.Owners = slices.Clone(pod.OwnerReferences)
-	for i, owner := range p.Meta.Owners {
-		if owner.UID == placement.ParentOf(pod).UID {
-			p.Meta.Owners[i].Controller = new(true)
-		}
-	}
-	return patch(w, kube.PodPath(pod), p)
 }
 
 func (w writer) delete(pod *corev1.Pod, graceSeconds int64) error {

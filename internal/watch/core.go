@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"net/http"
 	"net/netip"
 	"os"
 	"slices"
@@ -50,6 +51,8 @@ type Core struct {
 	metrics  nodeloss.Metrics
 	acts     chan ownAct
 	outbox   *notify.Outbox
+	// unwritten is the act whose Event the API has not taken yet. Only WriteEvents uses it.
+	unwritten *ownAct
 }
 
 // NewCore asks urlFile for the webhook's file before each notification.
@@ -167,9 +170,15 @@ func (c *Core) Did(name, text string) {
 
 // WriteEvents writes those of the acts that Did was given. One goroutine calls it.
 func (c *Core) WriteEvents(ctx context.Context, api *kube.Client, own *corev1.Node) error {
-	for len(c.acts) > 0 {
-		act := <-c.acts
-		if err := nodeloss.WriteEvent(ctx, api, own, eventReasons[act.name], act.text); err != nil {
+	for c.unwritten != nil || len(c.acts) > 0 {
+		if c.unwritten == nil {
+			c.unwritten = new(<-c.acts)
+		}
+		err := nodeloss.WriteEvent(ctx, api, own, eventReasons[c.unwritten.name], c.unwritten.text)
+		if err == nil || kube.StatusCode(err) == http.StatusForbidden {
+			c.unwritten = nil // a refusal would be repeated
+		}
+		if err != nil {
 			return err
 		}
 	}

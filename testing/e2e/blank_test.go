@@ -111,7 +111,9 @@ func TestBlankDiskInSignalMode(t *testing.T) {
 // acknowledged. The agents stop it; a person decides.
 func TestSurvivorsDiskReplaced(t *testing.T) {
 	long(t)
-	t.Run("serve", func(t *testing.T) { replaceSurvivorsDisk(start(t, "3.6", external, servesOnLoss), "lost", "overridden") })
+	t.Run("serve", func(t *testing.T) {
+		replaceSurvivorsDisk(start(t, "3.6", external, servesOnLoss), "lost", "overridden")
+	})
 	t.Run("stop", func(t *testing.T) { replaceSurvivorsDisk(start(t, "3.6", external), "fenced", "survivor-silent") })
 }
 

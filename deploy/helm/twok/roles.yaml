@@ -5,10 +5,11 @@ twok-node-loss:
   cluster:
     - {apiGroups: [""], resources: [nodes], verbs: [get, list, patch]}
     - {apiGroups: [""], resources: [nodes/status, pods/status], verbs: [patch]}
-    - {apiGroups: [""], resources: [pods], verbs: [list, create, patch, delete]}
+    - {apiGroups: [""], resources: [pods], verbs: [list, create, delete]}
     - {apiGroups: [""], resources: [namespaces, services, persistentvolumeclaims, persistentvolumes], verbs: [list]}
     - {apiGroups: [apps], resources: [replicasets], verbs: [get, list]}
     - {apiGroups: [apps], resources: [deployments, statefulsets, daemonsets], verbs: [list]}
+    - {apiGroups: [storage.k8s.io], resources: [csidrivers], verbs: [list]}
     - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, patch]}
     - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [list, patch]}
     - apiGroups: [admissionregistration.k8s.io]
@@ -43,7 +44,7 @@ twok-remove:
   cluster:
     - {apiGroups: [""], resources: [nodes], verbs: [list, patch]}
     - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
-    - {apiGroups: [""], resources: [pods], verbs: [list, patch, delete]}
+    - {apiGroups: [""], resources: [pods], verbs: [list, delete]}
   default:
     - {apiGroups: [""], resources: [events], verbs: [deletecollection]}
     - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [get, list, update, delete]}

@@ -8,7 +8,7 @@ preset: ""
 
 # enforce, observe or "off".
 mode: enforce
-# The time from the loss of a control-plane node until its pods get stand-ins, or never.
+# The time from the loss of a control-plane node until its labeled pods get stand-ins, or never.
 evictAfter: 15s
 # Programs in the image, or in controlPlane.volumes, without arguments. The shipped image has no shell.
 fenceCommand: ""

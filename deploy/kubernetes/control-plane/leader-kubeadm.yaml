@@ -9,6 +9,7 @@ metadata:
 spec:
   hostNetwork: true
   priorityClassName: system-node-critical
+  priority: 2000001000 # the kubelet does not look the class up for a static pod
   securityContext: # root without any capability, because only root may read kubeadm's keys
     runAsUser: 0
     seccompProfile: {type: RuntimeDefault}

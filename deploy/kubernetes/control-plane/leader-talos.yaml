@@ -10,6 +10,7 @@ machine:
       spec:
         hostNetwork: true
         priorityClassName: system-node-critical
+        priority: 2000001000 # the kubelet does not look the class up for a static pod
         securityContext: # etcd's user, who may read its keys
           runAsUser: 60
           runAsGroup: 60

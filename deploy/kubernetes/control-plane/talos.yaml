@@ -28,6 +28,7 @@ machine:
         hostNetwork: true
         hostPID: true # the agent finds etcd by its open files
         priorityClassName: system-node-critical
+        priority: 2000001000 # the kubelet does not look the class up for a static pod
         securityContext: # etcd's user
           runAsUser: 60
           runAsGroup: 60

@@ -8,6 +8,7 @@ import (
 	"io"
 	"regexp"
 	"slices"
+	"strconv"
 	"time"
 
 	"sigs.k8s.io/yaml"
@@ -191,21 +192,18 @@ func decode[T any](field json.RawMessage, value *T) error {
 }
 
 func editArgList(field json.RawMessage, on bool) (_ json.RawMessage, changed bool, err error) {
-	type arg struct {
-		Name  string `json:"name"`
-		Value string `json:"value"`
-	}
-	var args []arg
-	flag := arg{Name: facts.ReconcilerName, Value: "none"}
-	if err := decode(field, &args); err != nil || slices.Contains(args, flag) == on {
+	name := strconv.Quote(facts.ReconcilerName)
+	isNamed := func(arg fields) bool { return string(arg["name"]) == name }
+	isFlag := func(arg fields) bool { return isNamed(arg) && string(arg["value"]) == `"none"` }
+	var args []fields
+	if err := decode(field, &args); err != nil || slices.ContainsFunc(args, isFlag) == on {
 		return nil, false, err
 	}
 	// A value "lease" stays for the way back. kubeadm writes it into the manifest before "none".
-	args = slices.DeleteFunc(args, func(a arg) bool {
-		return a.Name == flag.Name && a.Value != "lease"
-	})
+	args = slices.DeleteFunc(args,
+		func(arg fields) bool { return isNamed(arg) && string(arg["value"]) != `"lease"` })
 	if on {
-		args = append(args, flag)
+		args = append(args, fields{"name": []byte(name), "value": []byte(`"none"`)})
 	}
 	field, err = json.Marshal(args)
 	return field, true, err

@@ -54,6 +54,7 @@ func TestClusterConfigurationThereAndBack(t *testing.T) {
 		"apiServer: {}\napiVersion: kubeadm.k8s.io/v1beta4\ncertificateValidityPeriod: 8760h0m0s\n":     list,
 		"apiServer:\n  extraArgs:\n  - name: v\n    value: \"2\"\napiVersion: kubeadm.k8s.io/v1beta4\n": list,
 		"apiServer:\n  extraArgs:\n  - name: endpoint-reconciler-type\n    value: lease\n":              "lease\n" + list,
+		"apiServer:\n  extraArgs:\n  - mergeMethod: append\n    name: v\n    value: x\n":                list,
 		"apiServer:\n  certSANs:\n  - x\napiVersion: kubeadm.k8s.io/v1beta3\n":                          "    endpoint-reconciler-type: none\n",
 	} {
 		on, err := configurationWithFlag(text, true)

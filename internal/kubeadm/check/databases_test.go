@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"twok/internal/daemon/check"
@@ -47,6 +48,9 @@ func TestDatabases(t *testing.T) {
 	}
 	longhorn := func(f *facts.Facts) {
 		f.Survey.Catalog.Volumes["disk"].Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: "driver.longhorn.io"}
+		immediate(f)
+		f.Loss.FenceCommand = "/fence"
+		f.Cluster.Objects[1].Annotations["twok/heartbeat"] = `{"fences": true}`
 	}
 	for _, c := range []struct {
 		check, operator string
@@ -62,12 +66,14 @@ func TestDatabases(t *testing.T) {
 		{"databases", "a", check.Warning, "its webhook policy is only on a", func(f *facts.Facts) { f.Survey.Catalog.Services = nil }},
 		{"databases", "", check.Warning, "has no ready replica", nothing},
 		{"databases", "a", check.OK, "no operator was found", func(f *facts.Facts) { f.Survey.Catalog.Webhooks[0].Groups = []string{"apps", "example.com"} }},
-		{"workloads", "a", check.Warning, "it operates a database", nothing},
-		{"workloads", "a", check.OK, "until it has moved", immediate},
-		{"workloads", "a", check.Warning, "until it has moved: Deployment", func(f *facts.Facts) { f.Survey.Pods = slices.Delete(f.Survey.Pods, 1, 2) }},
+		{"workloads", "a", check.Warning, "move soon: Deployment ns/app on a (it does not have", unlabelled},
 		{"fencing", "a b", check.OK, "not allow any more pods to move", func(f *facts.Facts) { immediate(f); f.Survey.Pods[1].Spec.Volumes = nil }},
-		{"fencing", "a b", check.Warning, "read docs/state.md", longhorn},
-		{"fencing", "a b", check.Warning, "only up-to-date replica", func(f *facts.Facts) { longhorn(f); f.Loss.FenceCommand = "/fence" }},
+		{"fencing", "a b", check.Warning, "label csidriver driver.longhorn.io twok/fence=safe", longhorn},
+		{"fencing", "a b", check.Warning, "--power-on-command", func(f *facts.Facts) {
+			longhorn(f)
+			f.Survey.Catalog.Drivers = map[string]*storagev1.CSIDriver{"driver.longhorn.io": {
+				ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{"twok/fence": "safe"}}}}
+		}},
 		{"preferred-site", "a", check.OK, "the site of a has", nothing},
 		{"preferred-site", "a", check.Warning, "site of a, but etcd's leader is not", func(f *facts.Facts) { f.Leads = false }},
 		{"preferred-site", "a", check.Warning, "site of b, but etcd's leader is not", func(f *facts.Facts) { f.Survey.Pods[0].Spec.NodeName = "w" }},

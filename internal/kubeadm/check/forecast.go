@@ -31,7 +31,6 @@ func forecastOf(f *facts.Facts) forecast {
 func watcherOf(f *facts.Facts, n *corev1.Node) nodeloss.State {
 	state := nodeloss.StateOf(n)
 	if n.Name == f.Node.Name {
-		state.StandIns = state.StandIns || !state.Watched
 		state.Watched = state.Watched || f.Watcher.IsPresent()
 		state.Mode = f.Loss.Mode
 		state.Fences = f.Loss.FenceCommand != ""
@@ -101,14 +100,21 @@ func (f forecast) podsOn(node string) []*corev1.Pod {
 		func(p *corev1.Pod) bool { return p.Spec.NodeName != node })
 }
 
-// podsAtSiteOf takes a control-plane node.
-func (f forecast) podsAtSiteOf(node string) []*corev1.Pod {
-	isThere := map[string]bool{}
+// undeclaredOn names the CSI drivers that keep a node from being fenced.
+func (f forecast) undeclaredOn(node string) []string {
+	return f.Survey.Catalog.UndeclaredDrivers(f.podsOn(node))
+}
+
+// missingDeclarations names those drivers, of the nodes that a pod would have fenced.
+func (f forecast) missingDeclarations() []string {
+	var pods []*corev1.Pod
 	for _, n := range f.Cluster.Objects {
-		isThere[n.Name] = facts.SiteOf(n.Name, f.Cluster.Objects) == node
+		there := f.podsOn(n.Name)
+		if f.survivorsOf(n.Name, fences) && slices.ContainsFunc(there, f.callsForFence) {
+			pods = append(pods, there...)
+		}
 	}
-	return slices.DeleteFunc(slices.Clone(f.Survey.Pods),
-		func(p *corev1.Pod) bool { return !isThere[p.Spec.NodeName] })
+	return f.Survey.Catalog.UndeclaredDrivers(pods)
 }
 
 const ofWorker = "it is on a worker, and moves early only if a control-plane node is lost too"
@@ -133,11 +139,6 @@ func (f forecast) whyStays(p *corev1.Pod) string {
 		return ofWorker
 	case t.Way == placement.Replaced && f.Loss.EvictAfter == nodeloss.Never && !t.Immediate:
 		return "--evict-after is never"
-	case t.Way == placement.Replaced &&
-		f.Survey.Catalog.WouldFailOver(p, f.podsAtSiteOf(node.Name), f.Survey.Pods):
-		return "it operates a database that has an instance at the same site"
-	case rejected != nil && placement.SaysQuotaIsFull(rejected.Error()):
-		return "its quota has no room for a stand-in"
 	case rejected != nil:
 		return "its stand-in has not passed a dry run: " + rejected.Error()
 	case t.Way == placement.Replaced:
@@ -146,6 +147,8 @@ func (f forecast) whyStays(p *corev1.Pod) string {
 		return t.Why
 	case !f.survivorsOf(node.Name, fences):
 		return t.Why + ", so it needs a fence command"
+	case len(f.undeclaredOn(node.Name)) > 0:
+		return "its node uses a CSI driver that is not declared safe to fence"
 	case !kube.IsControlPlane(node):
 		return ofWorker
 	}

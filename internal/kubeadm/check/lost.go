@@ -72,15 +72,13 @@ func evaluateFencedPods(f *facts.Facts) check.Result {
 		"them, or wait for their node to return", waiting)
 	says.add("fencing would leave these pods down until an administrator powers their node on, "+
 		"and after five minutes Kubernetes would evict them", ahead.stranded())
-	mayBeFenced := func(n *corev1.Node) bool {
-		return !nodeloss.IsExempt(n) && ahead.survivorsOf(n.Name, fences)
-	}
-	fenceMatters := len(waiting) > 0 || slices.ContainsFunc(f.Cluster.Objects, mayBeFenced)
-	switch drivers := replicatedStorage(f.Survey); {
-	case len(drivers) > 0 && fenceMatters:
-		says.add("fencing a node can power off the only up-to-date replica of a volume of", drivers)
-		return warned(says.String(),
-			"read "+statePage+" before you use a fence command, and "+FencingPage+" for a power-on command")
+	switch drivers := ahead.missingDeclarations(); {
+	case len(drivers) > 0:
+		says.add("no node is fenced while it uses a volume of these CSI drivers, because it may have "+
+			"the only up-to-date replica", drivers)
+		return warned(says.String(), "read "+statePage+"#what-a-fence-can-do; for a driver that is "+
+			"safe, run kubectl label csidriver "+ui.ShellWord(drivers[0])+" "+placement.FenceLabel+"="+
+			placement.FenceSafe)
 	case len(waiting) > 0:
 		return warned(says.String(), setWatchers(f, "--fence-command PROGRAM", lacking))
 	case len(says) > 0:
@@ -143,9 +141,6 @@ func evaluateLostNodes(f *facts.Facts) check.Result {
 		}
 	}
 	idle := controlPlaneWithout(f, enforces)
-	older := controlPlaneWithout(f, func(s nodeloss.State) bool { return !s.Watched || s.Mode != "" })
-	deleting := controlPlaneWithout(f,
-		func(s nodeloss.State) bool { return !s.Watched || s.StandIns })
 	switch {
 	case !f.Watcher.IsPresent() && !f.IsRemote:
 		return unknown("this node has no watcher", "")
@@ -163,15 +158,9 @@ func evaluateLostNodes(f *facts.Facts) check.Result {
 	case len(unwatched) > 0:
 		return warned("the watcher is stopped, or was installed by an earlier release, on "+
 			facts.ListNames(unwatched), facts.InstallCommand+" there")
-	case len(older) > 0:
-		return warned("the 0.3.0 watcher, which also evicts pods during a reboot, runs on "+
-			facts.ListNames(older), "upgrade twok there, and run "+facts.InstallCommand)
 	case len(idle) > 0:
 		return warned("the watcher's mode leaves a lost node to Kubernetes, on "+facts.ListNames(idle),
 			setWatchers(f, "--mode enforce", idle))
-	case len(deleting) > 0:
-		return warned("the 0.4.0 watcher, which deletes pods that may come back, runs on "+
-			facts.ListNames(deleting), "upgrade twok there, and run "+facts.InstallCommand)
 	}
 	says := findings{"no node is lost"}
 	says.add("exempt by the label "+placement.PolicyLabel, exempt)

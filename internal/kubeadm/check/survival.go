@@ -23,6 +23,7 @@ import (
 const (
 	LossPage    = "docs/applications.md"
 	FencingPage = "docs/tasks/fencing.md"
+	statePage   = "docs/state.md"
 )
 
 const notSurveyed = "the pods were not read"

@@ -102,7 +102,7 @@ func TestWhatWouldNotSurvive(t *testing.T) {
 		{"workloads", check.OK, "until it has moved: StatefulSet", and(runs("StatefulSet", "a"), fencing)},
 		{"workloads", check.Warning, "its volume is local", and(runs("StatefulSet", "a"), fencing, localVolume)},
 		{"workloads", check.Warning, "in enforce mode", and(runs("ReplicaSet", "a"), noted("heartbeat", `{"mode": "off"}`))},
-		{"workloads", check.Warning, "neither never nor immediate", and(runs("ReplicaSet", "a b"),
+		{"workloads", check.Warning, "not stand-in, immediate or never", and(runs("ReplicaSet", "a b"),
 			func(f *facts.Facts) { f.Survey.Pods[0].Labels[placement.PolicyLabel] = "Never" })},
 		{"fencing", check.OK, "not allow any more pods to move", and(runs("StatefulSet", "a"), localVolume)},
 		{"fencing", check.OK, "each control-plane node", and(runs("StatefulSet", "a"), fencing, localVolume)},
@@ -113,7 +113,11 @@ func TestWhatWouldNotSurvive(t *testing.T) {
 		{"lost-nodes", check.Refused, "annotate node b twok/false-proof-", noted("false-proof", "a")},
 		{"lost-nodes", check.Refused, "may still power it off", noted("lost", `{"back": true, "pending": true}`)},
 		{"lost-nodes", check.Refused, "power-on command fails", noted("lost", `{"fence": "powering-on", "power_on_failures": 1}`)},
-		{"lost-nodes", check.Warning, "0.3.0", noted("heartbeat", "{}")},
+		{"workloads", check.Warning, "six minutes for Kubernetes: Deployment ns/app follow", and(runs("ReplicaSet", "a"), unlabelled)},
+		{"workloads", check.Warning, "kubectl -n ns patch deployment app -p", and(runs("ReplicaSet", "b b"), unlabelled)},
+		{"workloads", check.OK, "each has", and(runs("ReplicaSet", "a b"), unlabelled)},
+		{"workloads", check.Warning, "Kubernetes: Deployment ns/app, Deployment ns/another",
+			and(runs("ReplicaSet", "a"), unlabelled, webhook, anotherDeployment)},
 		{"lost-nodes", check.Warning, "--mode enforce", noted("heartbeat", `{"mode": "observe"}`)},
 		{"webhooks", check.Warning, "reject the writes that these webhooks check: policy on a", and(runs("ReplicaSet", "a a"), webhook)},
 		{"webhooks", check.OK, "no admission webhook", and(runs("ReplicaSet", "a b"), webhook)},
@@ -143,6 +147,17 @@ func TestWhatWouldNotSurvive(t *testing.T) {
 			t.Errorf("want %s with %q: %+v", c.state, c.says, r)
 		}
 	}
+}
+
+func unlabelled(f *facts.Facts) { f.Survey.Catalog.Namespaces["ns"].Labels = nil }
+
+func anotherDeployment(f *facts.Facts) {
+	p := factstest.PodsOn("ReplicaSet", "another", "a")[0]
+	p.OwnerReferences[0].UID = "another"
+	set := f.Survey.Catalog.Workloads["ReplicaSet"]
+	set.Owner.Name = "another"
+	f.Survey.Catalog.Workloads["another"] = set
+	f.Survey.Pods = append(f.Survey.Pods, p)
 }
 
 // localVolume gives the first pod a volume that only the zone x has.

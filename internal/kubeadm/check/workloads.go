@@ -64,6 +64,7 @@ func evaluateWorkloads(f *facts.Facts) check.Result {
 	}
 	ahead := forecastOf(f)
 	var together, stuck, single, slow, mislabelled []string
+	unlabelled := unlabelledOf(f)
 	for _, w := range workloadsOf(f.Survey) {
 		pod := w.pods[0]
 		t := f.Survey.Catalog.TreatmentOf(pod)
@@ -71,13 +72,14 @@ func evaluateWorkloads(f *facts.Facts) check.Result {
 			mislabelled = append(mislabelled, w.name)
 		}
 		switch at := facts.WhereaboutsOf(w.pods, f.Cluster.Objects); {
-		case pod.Labels["k8s-app"] == "kube-dns":
+		case placement.IsClusterDNS(pod):
 		case at == facts.Whereabouts{}:
 			if t.Managed && !t.Withdrawn {
 				slow = append(slow, w.name)
 			}
 		case len(w.pods) > 1:
 			together = append(together, w.name+" "+at.String())
+		case slices.ContainsFunc(unlabelled, func(u workload) bool { return u.name == w.name }):
 		case ahead.whyStays(pod) != "":
 			stuck = append(stuck, fmt.Sprintf("%s %s (%s)", w.name, at, ahead.whyStays(pod)))
 		default:
@@ -85,7 +87,9 @@ func evaluateWorkloads(f *facts.Facts) check.Result {
 		}
 	}
 	var says findings
-	says.add("the label "+placement.PolicyLabel+" is neither never nor immediate", mislabelled)
+	says.add("the label "+placement.PolicyLabel+" is not stand-in, immediate or never", mislabelled)
+	says.add("without the label "+placement.PolicyLabel+", these would wait six minutes for "+
+		"Kubernetes", namesOf(unlabelled))
 	says.add("all ready replicas are in one place", together)
 	says.add("the only replica would not move soon", stuck)
 	warns := len(says) > 0
@@ -94,8 +98,13 @@ func evaluateWorkloads(f *facts.Facts) check.Result {
 		says = findings{"each has ready replicas on more than one node"}
 	}
 	says.add("a lost replica would stay in its Services for as long as it would without twok", slow)
-	if warns {
-		return warned(says.String(), "follow "+LossPage+"#prepare-a-workload")
+	const prepare = "follow " + LossPage + "#prepare-a-workload"
+	switch {
+	case len(unlabelled) > 0:
+		return warned(says.String(),
+			prepare+"; if two copies of each may run at once, run "+labelCommand(unlabelled))
+	case warns:
+		return warned(says.String(), prepare)
 	}
 	return passed("%s", says)
 }

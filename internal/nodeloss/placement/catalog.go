@@ -8,6 +8,7 @@ import (
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
@@ -23,7 +24,7 @@ type Catalog struct {
 	Volumes    map[string]*corev1.PersistentVolume
 	Services   map[string]*corev1.Service
 	Webhooks   []Webhook
-	OverQuota  []Shortage
+	Drivers    map[string]*storagev1.CSIDriver
 }
 
 // Workload is what counts of a ReplicaSet, a Deployment, a StatefulSet or a DaemonSet. A cluster
@@ -34,8 +35,9 @@ type Workload struct {
 
 	NamesNode bool // its template does
 
-	Recreate, NoSurge bool // the strategy of a Deployment
-	Updating          bool // a DaemonSet has pods of an older template
+	Recreate, NoSurge bool   // the strategy of a Deployment
+	Policy            Policy // in the template of a Deployment
+	Updating          bool   // a DaemonSet has pods of an older template
 
 	// Of a ReplicaSet. A Deployment has the first.
 	Replicas, MinReadySeconds int
@@ -77,18 +79,13 @@ func (c *Catalog) addReplicaSet(s *appsv1.ReplicaSet) {
 	w := workloadOf(s, &s.Spec.Template.Spec)
 	w.Replicas = int(ptr.Deref(s.Spec.Replicas, 1))
 	w.MinReadySeconds = int(s.Spec.MinReadySeconds)
-	for _, condition := range s.Status.Conditions {
-		full := fullResources(condition.Message)
-		if condition.Type == appsv1.ReplicaSetReplicaFailure && len(full) > 0 {
-			c.OverQuota = append(c.OverQuota, Shortage{s.UID, s.Namespace, full})
-		}
-	}
 	c.Workloads[s.UID] = w
 }
 
 func (c *Catalog) addDeployment(d *appsv1.Deployment) {
 	w := workloadOf(d, &d.Spec.Template.Spec)
 	w.Replicas = int(ptr.Deref(d.Spec.Replicas, 1))
+	w.Policy = Policy(d.Spec.Template.Labels[PolicyLabel])
 	w.Recreate = d.Spec.Strategy.Type == appsv1.RecreateDeploymentStrategyType
 	if update := d.Spec.Strategy.RollingUpdate; update != nil && update.MaxSurge != nil {
 		w.NoSurge = strings.Trim(update.MaxSurge.String(), "0%") == ""
@@ -152,6 +149,7 @@ func ReadCatalog(ctx context.Context, api *kube.Client) (*Catalog, error) {
 		byName("/api/v1/namespaces", &c.Namespaces),
 		byName("/api/v1/persistentvolumeclaims", &c.Claims),
 		byName("/api/v1/persistentvolumes", &c.Volumes),
+		byName("/apis/storage.k8s.io/v1/csidrivers", &c.Drivers),
 		byName("/api/v1/services", &c.Services),
 		each(admission+"validatingwebhookconfigurations", c.addWebhooks),
 		each(admission+"mutatingwebhookconfigurations", c.addWebhooks),

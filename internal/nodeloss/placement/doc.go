@@ -5,8 +5,8 @@
 //	treatment := catalog.TreatmentOf(pod)
 //	why := placement.Of(nodes, pods, catalog).WhyNowhereElse(pod, isLost)
 //
-// The scheduler decides where the stand-in for a pod that may run twice goes. WhyNowhereElse is
-// for the steps that cannot be taken back: a fence, and the deletion of a pod.
+// The scheduler decides where a stand-in goes. WhyNowhereElse is for the steps that cannot be taken
+// back: a fence, and the deletion of a pod.
 //
 // Invariants:
 //

@@ -48,20 +48,3 @@ func (c *Catalog) Operates(operator, instance *corev1.Pod) bool {
 			labels.SelectorFromSet(s.Spec.Selector).Matches(labels.Set(operator.Labels))
 	})
 }
-
-// WouldFailOver says whether a new replica of an operator could promote another instance in place
-// of one of the lost pods, without the consent of a label. With asynchronous replication that loses
-// commits, which would have come back with the node.
-func (c *Catalog) WouldFailOver(operator *corev1.Pod, lost, all []*corev1.Pod) bool {
-	if c.PolicyOf(operator) == Immediate {
-		return false
-	}
-	return slices.ContainsFunc(lost, func(instance *corev1.Pod) bool {
-		database, _ := c.DatabaseOf(instance)
-		isSuccessor := func(p *corev1.Pod) bool {
-			return p.Spec.NodeName != instance.Spec.NodeName && c.lineageOf(p).top.UID == database.UID
-		}
-		return c.Operates(operator, instance) && c.PolicyOf(instance) != Immediate &&
-			slices.ContainsFunc(all, isSuccessor)
-	})
-}

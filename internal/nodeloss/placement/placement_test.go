@@ -6,7 +6,6 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/yaml"
 )
 
@@ -107,33 +106,6 @@ func TestWhyNowhereElse(t *testing.T) {
 func noneIsGone(*corev1.Node) bool { return false }
 
 func says(why, part string) bool { return (why == "") == (part == "") && strings.Contains(why, part) }
-
-func TestSaysQuotaIsFull(t *testing.T) {
-	const quota = `pods "x" is forbidden: exceeded quota: q, requested: cpu=1,pods=1, `
-	for message, want := range map[string]bool{
-		quota + "used: cpu=1500m,pods=2, limited: cpu=2,pods=2":           true,
-		quota + "used: cpu=1500m,pods=3, limited: cpu=2,pods=2":           false,
-		`pods "x" is forbidden: violates PodSecurity "restricted:latest"`: false,
-	} {
-		if SaysQuotaIsFull(message) != want {
-			t.Errorf("%s: want %t", message, want)
-		}
-	}
-}
-
-// A Deployment that waits for a GPU must not keep a web server from its stand-in.
-func TestQuotaOfAnotherResource(t *testing.T) {
-	web := parse[corev1.Pod](t, "{spec: {containers: [{resources: {requests: {cpu: 1}}}]}}")
-	for name, want := range map[string]bool{"pods": true, "count/pods": true, "cpu": true,
-		"limits.cpu": true, "requests.cpu": true, "requests.nvidia.com/gpu": false} {
-		c := &Catalog{Workloads: map[types.UID]Workload{}}
-		c.addReplicaSet(parse[appsv1.ReplicaSet](t, strings.ReplaceAll(`{metadata: {uid: other}, status: {conditions: [
- {type: ReplicaFailure, message: "exceeded quota: q, requested: R=1, used: R=1, limited: R=1"}]}}`, "R=", name+"=")))
-		if c.QuotaIsWanted("web", web, false) != want {
-			t.Errorf("%s: want %t", name, want)
-		}
-	}
-}
 
 func TestStatefulSetThatWouldNotCreateThePod(t *testing.T) {
 	pod := func(name, node string) *corev1.Pod {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -111,6 +112,24 @@ func placeAsStandIn(spec *corev1.PodSpec, avoids []string) {
 		for _, node := range avoids { // the API takes only one name in each
 			term.MatchFields = append(term.MatchFields, corev1.NodeSelectorRequirement{
 				Key: metav1.ObjectNameField, Operator: corev1.NodeSelectorOpNotIn, Values: []string{node}})
+		}
+	}
+}
+
+// PinImages gives a stand-in the images that the old pod ran, because a tag may have moved. An
+// image that was loaded into the node by hand has no digest that another node could pull.
+func PinImages(standIn, old *corev1.Pod) {
+	ran := map[string]string{}
+	for _, s := range slices.Concat(old.Status.InitContainerStatuses, old.Status.ContainerStatuses) {
+		ran[s.Name] = s.ImageID
+	}
+	for _, all := range [][]corev1.Container{standIn.Spec.InitContainers, standIn.Spec.Containers} {
+		for i, c := range all {
+			repository, digest, isPulled := strings.Cut(ran[c.Name], "@")
+			name, _, _ := strings.Cut(path.Base(c.Image), ":")
+			if isPulled && path.Base(repository) == name && !strings.Contains(c.Image, "@") {
+				all[i].Image += "@" + digest
+			}
 		}
 	}
 }

@@ -44,3 +44,28 @@ func TestStandInKeepsItsOwnNodeAffinity(t *testing.T) {
 		t.Error("a person's copy would be deleted")
 	}
 }
+
+func TestStandInRunsTheImageOfTheOldPod(t *testing.T) {
+	for _, c := range []struct{ image, ran, want string }{
+		{"nginx", "docker.io/library/nginx@sha256:1", "nginx@sha256:1"},
+		{"r.example:5000/a/web:2", "r.example:5000/a/web@sha256:1", "r.example:5000/a/web:2@sha256:1"},
+		{"web:2", "docker-pullable://web@sha256:1", "web:2@sha256:1"},
+		{"web:2@sha256:2", "docker.io/library/web@sha256:1", "web:2@sha256:2"},
+		{"web:2", "docker.io/library/import-2027-01-01@sha256:1", "web:2"},
+		{"web:2", "sha256:1", "web:2"},
+		{"web:2", "", "web:2"},
+	} {
+		old := &corev1.Pod{Status: corev1.PodStatus{
+			InitContainerStatuses: []corev1.ContainerStatus{{Name: "first", ImageID: c.ran}},
+			ContainerStatuses:     []corev1.ContainerStatus{{Name: "main", ImageID: c.ran}}}}
+		p := &corev1.Pod{Spec: corev1.PodSpec{
+			InitContainers: []corev1.Container{{Name: "first", Image: c.image}},
+			Containers:     []corev1.Container{{Name: "main", Image: c.image}}}}
+		PinImages(p, old)
+		for _, got := range containersOf(p) {
+			if got.Image != c.want {
+				t.Errorf("%+v: %s has %s", c, got.Name, got.Image)
+			}
+		}
+	}
+}

@@ -8,19 +8,16 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	scheduling "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/klog/v2"
+	"k8s.io/utils/ptr"
 
 	"twok/internal/kube"
 )
 
-const (
-	// PolicyLabel is for a pod, a namespace or a node. A pod's own comes before its namespace's.
-	PolicyLabel = "twok/failover"
-	// ReleasedLabel holds the pod-template-hash of a pod that a watcher of 0.4.0 has taken out of
-	// its ReplicaSet.
-	ReleasedLabel = "twok/pod-template-hash"
-)
+// PolicyLabel is for a pod, a namespace or a node. A pod's own comes before its namespace's.
+const PolicyLabel = "twok/failover"
 
 // Policy is a value of [PolicyLabel].
 type Policy string
@@ -29,11 +26,14 @@ type Policy string
 const (
 	Default   Policy = ""
 	Never     Policy = "never"
+	StandIn   Policy = "stand-in"
 	Immediate Policy = "immediate"
 )
 
 // IsValid says whether a person has written the policy correctly.
-func (p Policy) IsValid() bool { return p == Default || p == Never || p == Immediate }
+func (p Policy) IsValid() bool { return p == Never || !p.refuses() }
+
+func (p Policy) refuses() bool { return p != Default && p != StandIn && p != Immediate }
 
 var (
 	// LostTaint keeps the successors of deleted pods off a fenced node.
@@ -50,7 +50,7 @@ type Way int
 // The ways.
 const (
 	Stays    Way = iota
-	Replaced     // it may run twice, so it gets a stand-in
+	Replaced     // its owner lets it run twice, so it gets a stand-in
 	Moves        // it is deleted when the node is proved off, if another node takes it
 )
 
@@ -58,6 +58,8 @@ const (
 type Treatment struct {
 	Way Way
 	Why string // for people: why it is not Replaced
+	// LacksLabel says that the label StandIn is all that it needs to be Replaced.
+	LacksLabel bool
 	// Managed says that twok may change the pod at all.
 	Managed bool
 	// Withdrawn says that it may be marked not ready without proof that its node is off.
@@ -84,17 +86,9 @@ func isApps(o metav1.OwnerReference) bool { return strings.HasPrefix(o.APIVersio
 
 func (l lineage) is(kind string) bool { return isApps(l.parent) && l.parent.Kind == kind }
 
-// IsReleased says whether twok has taken a pod out of its ReplicaSet, which is still an owner.
-func IsReleased(p *corev1.Pod) bool { return p.Labels[ReleasedLabel] != "" }
-
-// ParentOf is the pod's controller, or the one from which it is released, or the zero value.
+// ParentOf is the pod's controller, or the zero value.
 func ParentOf(p *corev1.Pod) metav1.OwnerReference {
-	for _, o := range p.OwnerReferences {
-		if o.Controller != nil && *o.Controller || IsReleased(p) && o.Kind == "ReplicaSet" {
-			return o
-		}
-	}
-	return metav1.OwnerReference{}
+	return ptr.Deref(metav1.GetControllerOfNoCopy(p), metav1.OwnerReference{})
 }
 
 func (c *Catalog) lineageOf(p *corev1.Pod) lineage {
@@ -135,6 +129,17 @@ func (c *Catalog) PolicyOf(p *corev1.Pod) Policy {
 	return Policy(cmp.Or(p.Labels[PolicyLabel], namespace.Labels[PolicyLabel]))
 }
 
+// RefusesStandIn says whether a pod of a ReplicaSet, or its stand-in, has been told to have none.
+// A change of the Deployment's template counts at once, because its rollout may never end.
+func (c *Catalog) RefusesStandIn(p *corev1.Pod, set types.UID) bool {
+	return c.PolicyOf(p).refuses() || c.Workloads[c.Workloads[set].Owner.UID].Policy.refuses()
+}
+
+// IsClusterDNS finds CoreDNS, the one workload of which twok knows that it may run twice.
+func IsClusterDNS(p *corev1.Pod) bool {
+	return p.Namespace == metav1.NamespaceSystem && p.Labels["k8s-app"] == "kube-dns"
+}
+
 // TreatmentOf may be called on nil, which knows no pod.
 func (c *Catalog) TreatmentOf(p *corev1.Pod) Treatment {
 	if c == nil {
@@ -144,7 +149,7 @@ func (c *Catalog) TreatmentOf(p *corev1.Pod) Treatment {
 	t := Treatment{OfNode: kube.IsStatic(p) || l.is("DaemonSet")}
 	policy := c.PolicyOf(p)
 	switch {
-	case policy != Default && policy != Immediate:
+	case policy.refuses():
 		t.Why = "it has the label " + PolicyLabel + "=" + string(policy)
 		return t
 	case IsStandIn(p):
@@ -164,12 +169,18 @@ func (c *Catalog) TreatmentOf(p *corev1.Pod) Treatment {
 	stays := c.whyStays(p, l, t)
 	once := whyOnlyOnce(p, l)
 	t.Why = cmp.Or(stays, once, whyNotReplaced(p, l, t.Immediate))
+	if t.Why == "" && policy == Default && !IsClusterDNS(p) {
+		t.LacksLabel = true
+		t.Why = "it does not have the label " + PolicyLabel + "=" + string(StandIn)
+	}
 	switch {
 	case t.Why == "":
 		t.Way = Replaced
 	case stays != "":
 	case ToleratesLoss(p):
-		t.Why = "it tolerates the taints of a lost node"
+		if !t.LacksLabel {
+			t.Why = "it tolerates the taints of a lost node"
+		}
 	default:
 		t.Way = Moves
 		t.NeedsFence = once != ""
@@ -219,8 +230,10 @@ func whyOnlyOnce(p *corev1.Pod, l lineage) string {
 }
 
 func whyNotReplaced(p *corev1.Pod, l lineage, immediate bool) string {
-	hasHash := p.Labels[appsv1.DefaultDeploymentUniqueLabelKey] != "" || IsReleased(p)
+	hasHash := p.Labels[appsv1.DefaultDeploymentUniqueLabelKey] != ""
 	switch {
+	case l.deployment.Policy.refuses():
+		return "its template has the label " + PolicyLabel + "=" + string(l.deployment.Policy)
 	case l.byOperator && !immediate:
 		return "an operator manages it"
 	case !l.is("ReplicaSet") || l.direct.Owner.Kind != "Deployment" || !hasHash:

@@ -34,8 +34,9 @@ func newCatalog(t *testing.T) *Catalog {
 	c := &Catalog{Workloads: map[types.UID]Workload{"plain": {}},
 		Namespaces: map[string]*corev1.Namespace{}, Volumes: map[string]*corev1.PersistentVolume{},
 		Claims: map[string]*corev1.PersistentVolumeClaim{"/unbound": {}}}
-	for _, name := range []string{"", "never", "immediate"} {
-		c.Namespaces[name] = parse[corev1.Namespace](t, "metadata: {labels: {twok/failover: '"+name+"'}}")
+	for name, label := range map[string]string{"": "stand-in", "plain": "", "kube-system": "",
+		"never": "never", "immediate": "immediate"} {
+		c.Namespaces[name] = parse[corev1.Namespace](t, "metadata: {labels: {twok/failover: '"+label+"'}}")
 	}
 	for name, spec := range map[string]string{"shared": "", "host": "hostPath: {path: /data}",
 		"local": "hostPath: {path: /data}, nodeAffinity: {required: {nodeSelectorTerms: " +
@@ -128,6 +129,13 @@ func TestTreatmentOf(t *testing.T) {
 		{web, "", "", hostPath("/system", true), "stays", "hostPath"},
 		{web, "", "", hostPath("/etc/ssl/certs", true), "replaced", ""},
 
+		{web, "", "", "volumes: [{csi: {driver: nfs}}]", "moves fence", "volume"},
+
+		{web, "plain", "", "", "moves", "not have the label"},
+		{web, "plain", "", "tolerations: [{operator: Exists}]", "stays", "not have the label"},
+		{web, "plain", "stand-in", "", "replaced", ""},
+		{web, "never", "stand-in", "", "replaced", ""},
+		{"ReplicaSet/recreate", "plain", "", "", "moves fence", "Recreate"},
 		{web, "", "never", "", "stays untouched", "label"},
 		{web, "", "imediate", "", "stays untouched", "label"},
 		{web, "never", "", "", "stays untouched", "label"},
@@ -146,6 +154,24 @@ func TestTreatmentOf(t *testing.T) {
 		}
 		if got := summary((*Catalog)(nil).TreatmentOf(p)); got != "stays untouched" {
 			t.Errorf("%+v without a catalog: %s", c, got)
+		}
+	}
+}
+
+func TestOnlyClusterDNSNeedsNoLabel(t *testing.T) {
+	for _, c := range []struct {
+		namespace, labels string
+		want              Way
+	}{
+		{"kube-system", "k8s-app: kube-dns", Replaced},
+		{"kube-system", "k8s-app: kube-dns, twok/failover: never", Stays},
+		{"kube-system", "k8s-app: metrics-server", Moves},
+		{"plain", "k8s-app: kube-dns", Moves},
+	} {
+		p := parse[corev1.Pod](t, "metadata: {namespace: "+c.namespace+
+			", labels: {pod-template-hash: x, "+c.labels+"}, "+ownedBy("ReplicaSet/web")+"}")
+		if got := newCatalog(t).TreatmentOf(p); got.Way != c.want {
+			t.Errorf("%+v: %s", c, summary(got))
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 func hasDisk(p *corev1.Pod) bool {
 	return slices.ContainsFunc(p.Spec.Volumes, func(v corev1.Volume) bool {
 		ofAPI := v.ConfigMap != nil || v.Secret != nil || v.Projected != nil || v.DownwardAPI != nil
-		ofNode := v.EmptyDir != nil || v.HostPath != nil || v.Image != nil || v.CSI != nil
+		ofNode := v.EmptyDir != nil || v.HostPath != nil || v.Image != nil
 		return !ofAPI && !ofNode
 	})
 }
@@ -39,6 +39,32 @@ func (c *Catalog) volumesOf(p *corev1.Pod) (volumes []*corev1.PersistentVolume) 
 		volumes = append(volumes, volume)
 	}
 	return volumes
+}
+
+// FenceLabel is for a CSIDriver. With the value FenceSafe, an administrator states that powering
+// off a node loses no data of the driver's volumes. Replicated storage may have its only current
+// replica there.
+const FenceLabel, FenceSafe = "twok/fence", "safe"
+
+// UndeclaredDrivers names the CSI drivers of some pods' volumes that are not known to survive a
+// fence.
+func (c *Catalog) UndeclaredDrivers(pods []*corev1.Pod) (names []string) {
+	for _, p := range pods {
+		for _, v := range p.Spec.Volumes {
+			if v.CSI != nil {
+				names = append(names, v.CSI.Driver)
+			}
+		}
+		for _, v := range c.volumesOf(p) {
+			if v != nil && v.Spec.CSI != nil {
+				names = append(names, v.Spec.CSI.Driver)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool {
+		return c.Drivers[name] != nil && c.Drivers[name].Labels[FenceLabel] == FenceSafe
+	})
 }
 
 // hasHostData says whether the pod could start on another node without the files that it has now.

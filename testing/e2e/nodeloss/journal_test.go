@@ -19,7 +19,6 @@ var writeKinds = []struct{ kind, resource, text string }{
 	{"restore", "PATCH pods/status", ""},
 	{"try", "POST pods", "dryRun"},
 	{"stand-in", "POST pods", ""},
-	{"put-back", "PATCH pods", `"twok/pod-template-hash":null`},
 	{"out-of-service", "PATCH nodes", `out-of-service","value":"twok"`},
 	{"taint", "PATCH nodes", "twok/lost"},
 	{"untaint", "PATCH nodes", ""},

@@ -42,7 +42,6 @@ endpoints: [{addresses: [%s], nodeName: $ID-w, targetRef: {uid: %q}, conditions:
 	s.await("free", "kube")
 	s.until("crashing has a stand-in", func() bool { return len(s.podsOf("crashing")) == 2 })
 	s.a.awaitFence(nodeloss.On)
-	s.release("web")
 	s.a.boot()
 	s.awaitTidy()
 	for _, k := range writeKinds {

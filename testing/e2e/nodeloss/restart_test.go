@@ -50,7 +50,7 @@ func TestRestartBetweenSteps(t *testing.T) {
 // N10.
 func TestRemoveDuringALoss(t *testing.T) {
 	s := newScenario(t)
-	s.deploy(db, crashing, app{name: "released", image: crashesOnB})
+	s.deploy(db, crashing)
 	s.start()
 	s.a.fence.exits(0)
 	s.loseSite()
@@ -58,7 +58,6 @@ func TestRemoveDuringALoss(t *testing.T) {
 	s.until("crashing has a stand-in", func() bool { return len(s.podsOf("crashing")) == 2 })
 	s.a.killWatcher()
 	s.b.stopWatcher()
-	s.release("released")
 
 	roleInUse.RUnlock()
 	defer roleInUse.RLock()
@@ -87,5 +86,5 @@ func TestRemoveDuringALoss(t *testing.T) {
 		return len(s.podsOf("crashing")) == 1
 	})
 	s.a.heal()
-	s.awaitAsBefore("crashing", "released")
+	s.awaitAsBefore("crashing")
 }

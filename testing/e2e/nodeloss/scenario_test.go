@@ -87,7 +87,7 @@ func newScenario(t testing.TB, workers ...string) *scenario {
 	s.grant()
 	t.Cleanup(s.finish)
 
-	s.create("/api/v1/namespaces", "metadata: {name: $ID}")
+	s.create("/api/v1/namespaces", "metadata: {name: $ID, labels: {twok/failover: stand-in}}")
 	for _, name := range append([]string{"b", "a"}, workers...) {
 		s.machines[name] = s.newMachine(name)
 	}
@@ -150,7 +150,7 @@ func (s *scenario) finish() {
 		s.Log(m.name, m.node().Annotations, m.node().Spec.Taints)
 	}
 	for _, p := range s.pods.all() {
-		s.Log(p.Name, p.Spec.NodeName, "serves:", kube.Serves(p), "released:", placement.IsReleased(p))
+		s.Log(p.Name, p.Spec.NodeName, "serves:", kube.Serves(p))
 	}
 }
 
@@ -202,7 +202,6 @@ func (s *scenario) awaitTidy() {
 				len(n.Spec.Taints) == 0
 		})
 	}
-	isLeft := func(p *corev1.Pod) bool { return placement.IsReleased(p) || placement.IsStandIn(p) }
-	s.until("no pod is released or stands in",
-		func() bool { return !slices.ContainsFunc(s.pods.all(), isLeft) })
+	s.until("no pod stands in",
+		func() bool { return !slices.ContainsFunc(s.pods.all(), placement.IsStandIn) })
 }

@@ -208,56 +208,58 @@ func TestNoRoomForAStandIn(t *testing.T) {
 	s.awaitMoved("db", "important", "quota")
 }
 
-// The stand-in has taken the quota that was meant for a rollout's surge.
-func TestRolloutWithinAQuota(t *testing.T) {
+// Without the label, a lost pod only leaves its Service, until a fence for another pod moves it.
+func TestWithoutConsent(t *testing.T) {
 	s := newScenario(t)
-	s.deploy(web)
+	s.patch("/api/v1/namespaces/$ID", "metadata: {labels: {twok/failover: null}}")
+	s.deploy(web, db, app{name: "asks", labels: "twok/failover: stand-in"})
+	s.forbid("try|stand-in", "web")
+	allowDeletions := s.forbid(deletions, ".*")
 	s.start()
 	s.loseSite()
-	s.awaitMoved("web")
-	s.fillQuota(3)
-	s.patch(s.a.path(), "spec: {taints: [{key: noticed, effect: NoSchedule}]}")
-	s.b.holdsReports.Store(true) // the stand-in is slow to end
-	lift := s.forbid("try", "web")
-	s.patch(apps+"deployments/web", "spec: {template: {metadata: {labels: {version: next}}}}")
+	s.awaitEndpoint("web", false)
+	s.awaitMoved("asks")
+	s.awaitRounds(4)
+	allowDeletions()
+	s.a.fence.exits(0)
+	s.awaitMoved("web", "db")
+}
+
+// A tag may have moved since the old pod started, and an owner may think again.
+func TestImageAndRefusal(t *testing.T) {
+	const digest = "@sha256:0000000000000000000000000000000000000000000000000000000000000001"
+	s := newScenario(t)
+	s.deploy(web, app{name: "template"})
+	s.start()
+	s.patch(kube.PodPath(s.first["web"])+"/status",
+		"status: {containerStatuses: [{name: main, imageID: docker.io/library/app"+digest+"}]}")
+	s.loseSite()
+	s.awaitMoved("web", "template")
+	if got := s.serving("web", "b")[0].Spec.Containers[0].Image; got != "app"+digest {
+		t.Errorf("the stand-in runs %s", got)
+	}
+	s.patch(apps+"deployments/template",
+		"spec: {paused: true, template: {metadata: {labels: {twok/failover: never}}}}")
+	s.await("remove", "template")
+	s.patch("/api/v1/namespaces/$ID", "metadata: {labels: {twok/failover: never}}")
 	s.await("remove", "web")
-	s.awaitRounds(8)
+}
+
+// The node may have the only current replica of a volume.
+func TestCSIDriver(t *testing.T) {
+	const drivers = "/apis/storage.k8s.io/v1/csidrivers"
+	s := newScenario(t)
+	s.create(drivers, "metadata: {name: $ID}")
+	s.deploy(app{name: "inline", spec: "volumes: [{name: v, csi: {driver: $ID}}]"})
+	s.forbid("stand-in", "inline")
+	lift := s.forbid("fence", "a")
+	s.start()
+	s.a.fence.exits(0)
+	s.loseSite()
+	s.awaitRefusal(s.a, "fence", "csi-driver")
 	lift()
-	s.b.holdsReports.Store(false)
-	s.until("the next version serves", func() bool {
-		return slices.ContainsFunc(s.serving("web", "b"),
-			func(p *corev1.Pod) bool { return p.Labels["version"] == "next" })
-	})
-}
-
-// release does to an app's first pod what a watcher of 0.4.0 does.
-func (s *scenario) release(app string) {
-	p := s.first[app]
-	owner := p.OwnerReferences[0]
-	s.patch(kube.PodPath(p), fmt.Sprintf(`metadata:
-  labels: {pod-template-hash: null, twok/pod-template-hash: %q}
-  ownerReferences:
-  - {apiVersion: apps/v1, kind: ReplicaSet, name: %s, uid: %q, controller: false, blockOwnerDeletion: true}`,
-		p.Labels["pod-template-hash"], owner.Name, owner.UID))
-	s.until(app+" has a replacement", func() bool {
-		return slices.ContainsFunc(s.podsOf(app),
-			func(o *corev1.Pod) bool { return o.UID != p.UID && !placement.IsStandIn(o) })
-	})
-}
-
-// The replacement has been ready for longer, and the ReplicaSet still keeps the old pod.
-func TestPodThatWasReleased(t *testing.T) {
-	s := newScenario(t)
-	s.deploy(web)
-	s.start()
-	s.loseSite()
-	s.awaitMoved("web")
-	s.patch(s.a.path(), "spec: {taints: [{key: twok/lost, effect: NoSchedule}]}")
-	s.release("web")
-	s.await("remove", "web")
-	s.a.heal()
-	s.awaitTidy()
-	s.awaitAsBefore("web")
+	s.patch(drivers+"/$ID", "metadata: {labels: {twok/fence: safe}}")
+	s.awaitMoved("inline")
 }
 
 // People change their Deployments before Kubernetes has noticed the loss, so the new pods go to the
@@ -280,6 +282,8 @@ func TestChangesDuringALoss(t *testing.T) {
 	s.must(s.try(http.MethodDelete, apps+"deployments/deleted", ""))
 	s.awaitMoved("mended")
 	s.await("remove", "zero")
+	s.forbid("try", "zero")
+	s.awaitRounds(8)
 
 	s.a.heal()
 	s.awaitTidy()

@@ -53,33 +53,23 @@ spec: {renewTime: "2020-01-01T00:00:00.000000Z"}`)
 	s.awaitAsBefore("db")
 }
 
-// An operator is replaced early only if its database has asked for an immediate failover. That label
-// also frees the expired Leases of its pod.
-func TestOperatorOfADatabase(t *testing.T) {
+// The label immediate frees the expired Leases of its pod.
+func TestLeasesOfADatabase(t *testing.T) {
 	s := newScenario(t)
 	s.settings.FenceCommand = ""
-	for operator, label := range map[string]string{"slowoperator": "", "quickoperator": "twok/failover: immediate"} {
-		s.deploy(app{name: operator, labels: "app.kubernetes.io/name: " + operator})
-		for _, home := range []string{"a", "b"} {
-			s.deploy(s.withVolume(app{name: operator + home, kind: "Pod", home: home,
-				labels: "app.kubernetes.io/managed-by: " + operator + ", " + label}, home))
-			s.patch(core+"pods/"+operator+home, fmt.Sprintf(
-				"metadata: {ownerReferences: [{apiVersion: example.com/v1, kind: Database, name: db, uid: %s}]}", operator))
-		}
-	}
-	s.forbid("stand-in", "slowoperator")
+	s.deploy(app{name: "slow", kind: "Pod"},
+		app{name: "quick", kind: "Pod", labels: "twok/failover: immediate"})
 	s.forbid("free", "unlabelled|primary|valid")
 	s.start()
 	for name, spec := range map[string]string{
-		"expired":    "quickoperatora_1, leaseDurationSeconds: 1",
-		"valid":      "quickoperatora_1, leaseDurationSeconds: 3600",
-		"primary":    "quickoperatora, leaseDurationSeconds: 1",
-		"unlabelled": "slowoperatora_1, leaseDurationSeconds: 1",
+		"expired":    "quick_1, leaseDurationSeconds: 1",
+		"valid":      "quick_1, leaseDurationSeconds: 3600",
+		"primary":    "quick, leaseDurationSeconds: 1",
+		"unlabelled": "slow_1, leaseDurationSeconds: 1",
 	} {
 		s.create(leases, "{metadata: {name: "+name+"}, spec: {holderIdentity: "+spec+"}}")
 	}
 	s.loseSite()
 	s.await("free", "expired")
-	s.awaitMoved("quickoperator")
-	s.awaitRefusal(s.a, "replace-pod", "database")
+	s.awaitRounds(4)
 }

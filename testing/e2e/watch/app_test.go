@@ -26,7 +26,7 @@ func readyNow() string {
 // deploy creates a Deployment with the pods web-a and web-b, behind a Service.
 func (c *cluster) deploy() {
 	const (
-		labels     = "{app: web, pod-template-hash: first}"
+		labels     = "{app: web, pod-template-hash: first, twok/failover: stand-in}"
 		containers = "containers: [{name: main, image: web}]"
 	)
 	spec := func(labels string) string {

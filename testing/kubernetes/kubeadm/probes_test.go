@@ -15,7 +15,7 @@ import (
 const probeManifest = `apiVersion: v1
 kind: List
 items:
-- {apiVersion: v1, kind: Namespace, metadata: {name: probe}}
+- {apiVersion: v1, kind: Namespace, metadata: {name: probe, labels: {twok/failover: stand-in}}}
 - {apiVersion: v1, kind: ServiceAccount, metadata: {name: probe, namespace: probe}}
 - apiVersion: rbac.authorization.k8s.io/v1
   kind: RoleBinding

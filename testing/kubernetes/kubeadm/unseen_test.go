@@ -45,7 +45,7 @@ const quietFaultLasts = 150 * time.Second
 func TestUnseenLosses(t *testing.T) {
 	c := newPair(t, currentRelease, false, false)
 	c.prepareQuietFaults()
-	c.a.Says("twok kubeadm check", 0, "quota on b (its quota has no room for a stand-in)")
+	c.a.Says("twok kubeadm check", 0, "quota on b (its stand-in has not passed a dry run")
 	for _, f := range quietFaults {
 		c.playQuiet(f, "off")
 		c.playQuiet(f, "enforce")

@@ -2,5 +2,6 @@
 // shares no code with the controller.
 //
 // Without proof that a node is off, the controller deletes only pods that it has created, changes no
-// label or owner of another pod, and sets no taint or condition on the Node.
+// label or owner of another pod, and sets no taint or condition on the Node. It creates a pod only
+// for CoreDNS, or if the label of that pod or its namespace asks for one.
 package audit

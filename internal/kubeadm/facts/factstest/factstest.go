@@ -76,7 +76,8 @@ func owner(kind, name string) metav1.OwnerReference {
 
 // catalog has the owners of PodsOn.
 func catalog() *placement.Catalog {
-	return &placement.Catalog{Namespaces: map[string]*corev1.Namespace{"ns": {}},
+	return &placement.Catalog{Namespaces: map[string]*corev1.Namespace{"ns": {
+		ObjectMeta: metav1.ObjectMeta{Labels: map[string]string{placement.PolicyLabel: "stand-in"}}}},
 		Workloads: map[types.UID]placement.Workload{"StatefulSet": {}, "DaemonSet": {},
 			"Deployment": {}, "ReplicaSet": {Owner: owner("Deployment", "app")}}}
 }

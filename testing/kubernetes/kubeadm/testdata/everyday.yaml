@@ -2,8 +2,8 @@
 apiVersion: v1
 kind: List
 items:
-- {apiVersion: v1, kind: Namespace, metadata: {name: apps}}
-- {apiVersion: v1, kind: Namespace, metadata: {name: tight}}
+- {apiVersion: v1, kind: Namespace, metadata: {name: apps, labels: {twok/failover: stand-in}}}
+- {apiVersion: v1, kind: Namespace, metadata: {name: tight, labels: {twok/failover: stand-in}}}
 - {apiVersion: v1, kind: ResourceQuota, metadata: {name: pods, namespace: tight}, spec: {hard: {pods: "1"}}}
 
 # It may run anywhere.
