@@ -220,6 +220,8 @@ func (p *pair) createCertificates() {
 	p.tls, err = lab.NewCA("CA").TLS(p.TempDir(), func(c *x509.Certificate) {
 		c.DNSNames = []string{"etcd", "etcd-0.etcd-peers", "etcd-1.etcd-peers", "localhost",
 			"*.etcd-peers.default.svc.cluster.local"}
+		// etcd looks for the address of a peer port's client, which is the test's end of each link.
+		c.IPAddresses = append(c.IPAddresses, net.IPv4(10, 77, 1, 1), net.IPv4(10, 77, 2, 1))
 		for host := range byte(64) { // the audit dials the pods' addresses
 			c.IPAddresses = append(c.IPAddresses, net.IPv4(10, 78, 1, host), net.IPv4(10, 78, 2, host))
 		}
