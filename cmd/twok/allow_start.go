@@ -34,7 +34,7 @@ kubectl exec etcd-0 -- /twok/twok allow-start --yes
 
 Exit codes:
 0  etcd may start, or was not waiting
-1  the member is fenced, no agent runs, or you did not confirm
+1  the member is outdated, no agent runs, or you did not confirm
 2  usage error`,
 	})
 }

@@ -29,5 +29,5 @@ func (o *serveOptions) complete(c *cli.Context, settings setting.Set) error {
 		return nil
 	}
 	return ui.Hint(ui.UsageError("the server does not read %s", strings.Join(former, ", ")),
-		"rename "+strings.Join(renames, ", ")+"; remove a variable that is meant for an agent")
+		"rename "+strings.Join(renames, ", ")+", or unset a variable that is meant for an agent")
 }

@@ -320,8 +320,8 @@ var reasonText = [numReasons]text{
 		"member leads, which is the newer one after a move; to keep this member's data instead, see " +
 		"docs/tasks/split-brain.md"},
 	StartWaits: {"start-waits", "this etcd would accept writes alone, so it starts when the record " +
-		"shows that the other member does not; if you are sure that the other member is down and has " +
-		"not taken over, run `twok allow-start` here"},
+		"shows that the other member does not; if you are sure that the other member is down and that " +
+		"nobody has forced a claim for it, run `twok allow-start` here"},
 	WriteFailed: {"write-failed",
 		"the store serves reads but does not accept writes: check its disk, its quota and its log"},
 	DiskFailing: {"disk-failing", "the disk of the data directory has failed or hangs: see dmesg; " +

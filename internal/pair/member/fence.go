@@ -28,7 +28,7 @@ const (
 const fenceText = `
 
 etcd exits with "cannot write to WAL directory" for as long as this directory exists.
-THE DATA IS NOT DAMAGED. Do not delete it: it may be the only copy of the newest writes.
+THE DATA IS NOT DAMAGED. Keep the data directory: it may have the only copy of the newest writes.
 
 This member could accept writes that the other member of its pair does not have. Start the twok
 agent. It lets etcd start when that is safe, and "twok status" says what it waits for.

@@ -32,6 +32,27 @@ func (r Report) ExpiryAdvice(now time.Time) []arbiter.Advice {
 		Remedy: "give the agents a new one: docs/arbiters/azure.md#change-the-credentials"}}
 }
 
+func unsafeBy(a arbiter.Advice) *Problem {
+	return &Problem{Fault: Unsafe, What: a.What, Remedy: a.Remedy + "; " + remedies[Unsafe]}
+}
+
+// recogniseUnsafe spares the races on a store that a read has given away. They can take
+// minutes there. An error is left to advise.
+func (p *prober) recogniseUnsafe(ctx context.Context) *Problem {
+	r, ok := p.clients[0].(arbiter.Adviser)
+	if !ok || p.cfg.Consistent {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, p.cfg.Timeout)
+	defer cancel()
+	advice, err := r.Advice(ctx)
+	i := slices.IndexFunc(advice, func(a arbiter.Advice) bool { return a.Unsafe })
+	if err != nil || i < 0 {
+		return nil
+	}
+	return unsafeBy(advice[i])
+}
+
 // advise adds what the first client has learnt, which has made the sequential writes. A store whose
 // advice cannot be had has not passed, because that may hide an unsafe setting.
 func (p *prober) advise(ctx context.Context, rep *Report) error {
@@ -47,7 +68,7 @@ func (p *prober) advise(ctx context.Context, rep *Report) error {
 			case !a.Unsafe:
 				rep.Advice = append(rep.Advice, a)
 			case !p.cfg.Consistent:
-				rep.Problem = &Problem{Fault: Unsafe, What: a.What, Remedy: a.Remedy + "; " + remedies[Unsafe]}
+				rep.Problem = unsafeBy(a)
 			}
 		}
 	}

@@ -32,7 +32,8 @@ func TestStoreThatMayBeUnsafeFails(t *testing.T) {
 		cfg := config(func() (arbiter.Register, error) { return advising{m.Client(), c.store.advice, c.store.err}, nil })
 		cfg.Consistent = c.vouched
 		rep, err := inMemory(t, cfg)
-		if (err != nil) != c.isErr || (rep.Problem != nil) != c.fails || c.fails && rep.Problem.Fault != Unsafe {
+		if (err != nil) != c.isErr || (rep.Problem != nil) != c.fails ||
+			c.fails && (rep.Problem.Fault != Unsafe || rep.Rounds > 1) {
 			t.Errorf("%s: %v, %v", name, rep.Problem, err)
 		}
 	}

@@ -212,6 +212,9 @@ func (p *prober) run(ctx context.Context) (*Problem, error) {
 	if bad, err := p.checkConditions(ctx); bad != nil || err != nil {
 		return bad, err
 	}
+	if bad := p.recogniseUnsafe(ctx); bad != nil {
+		return bad, nil
+	}
 	for p.won < p.cfg.Rounds {
 		b, v, err := p.read(ctx, p.clients[p.won%p.cfg.Clients])
 		if err != nil {

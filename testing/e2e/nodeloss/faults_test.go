@@ -23,7 +23,7 @@ var mutants = []mutant{
 	{"no-command", "Replacement", "forbidden: fence a"},
 	{"only-once", "Replacement", "forbidden: stand-in hostpath"},
 	{"schedulable", "NoRoomForAStandIn", "forbidden: delete db"},
-	{"enough", "ChangesDuringALoss", "forbidden: try zero"},
+	{"enough", "ScaledDownWithoutAController", "forbidden: try web"},
 	{"too-early", "Labels", "forbidden: stand-in web"},
 	{"etcd-unknown", "StatesOfEtcd", "forbidden: fence a"},
 	{"maintenance", "StatesOfEtcd", "forbidden: fence a"},

@@ -225,6 +225,23 @@ func TestWithoutConsent(t *testing.T) {
 	s.awaitMoved("web", "db")
 }
 
+// The controller manager may have been on the lost node. It ignores a ReplicaSet that is being deleted.
+func TestScaledDownWithoutAController(t *testing.T) {
+	s := newScenario(t)
+	s.deploy(web)
+	s.forbid("try|stand-in", "web")
+	s.start()
+	set := apps + "replicasets/" + placement.ParentOf(s.first["web"]).Name
+	s.patch(set, "metadata: {finalizers: [example.com/kept]}")
+	s.must(s.try(http.MethodDelete, set, ""))
+	s.patch(apps+"deployments/web", "spec: {replicas: 0}")
+	s.patch(set, "spec: {replicas: 0}")
+	s.loseSite()
+	s.awaitEndpoint("web", false)
+	s.awaitRounds(8)
+	s.checkKept("web")
+}
+
 // A tag may have moved since the old pod started, and an owner may think again.
 func TestImageAndRefusal(t *testing.T) {
 	const digest = "@sha256:0000000000000000000000000000000000000000000000000000000000000001"
@@ -282,8 +299,6 @@ func TestChangesDuringALoss(t *testing.T) {
 	s.must(s.try(http.MethodDelete, apps+"deployments/deleted", ""))
 	s.awaitMoved("mended")
 	s.await("remove", "zero")
-	s.forbid("try", "zero")
-	s.awaitRounds(8)
 
 	s.a.heal()
 	s.awaitTidy()

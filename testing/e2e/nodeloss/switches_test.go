@@ -46,7 +46,7 @@ func TestLabels(t *testing.T) {
 	s.awaitMoved("urgent")
 
 	liftMarks()
-	label("null")
+	label("stand-in")
 	s.await("mark", "web", "db")
 	s.awaitRounds(2)
 
