@@ -65,7 +65,7 @@ var refusals = []refusal{
 
 	{"by-hand", all(fences | powersOn), proposal.isFencedByHand, "it was fenced manually"},
 	{"no-gain", all(fences), proposal.helpsNoPod, "fencing it would not allow any pod to move"},
-	{"csi-driver", all(fences), proposal.mayLoseVolume, "it uses a CSI driver without the label " +
+	{"csi-driver", all(fences), proposal.mayLoseVolume, "a CSI driver lacks the label " +
 		placement.FenceLabel + "=" + placement.FenceSafe},
 	{"never-reached", all(fences | powersOn), proposal.mayBeBooting,
 		"it has not been reachable since this machine booted"},

@@ -3,6 +3,7 @@ package nodeloss
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -193,11 +194,12 @@ func (r *round) awaitsScheduler(old *corev1.Pod) bool {
 	return p != nil && p.Spec.NodeName == "" && !r.lacksRoom(old)
 }
 
-// lacksRoom says whether admission or the scheduler keeps a pod's stand-in from starting.
+// lacksRoom says whether a quota or the scheduler keeps a pod's stand-in from starting.
 func (r *round) lacksRoom(old *corev1.Pod) bool {
 	if p := r.standInFor[old.UID]; p != nil {
 		return slices.ContainsFunc(p.Status.Conditions,
 			func(c corev1.PodCondition) bool { return c.Reason == corev1.PodReasonUnschedulable })
 	}
-	return r.rejected[actKey{addStandIn, old.UID}] != nil
+	err := r.rejected[actKey{addStandIn, old.UID}]
+	return err != nil && strings.Contains(err.Error(), "exceeded quota")
 }

@@ -175,8 +175,10 @@ func (c *Core) WriteEvents(ctx context.Context, api *kube.Client, own *corev1.No
 			c.unwritten = new(<-c.acts)
 		}
 		err := nodeloss.WriteEvent(ctx, api, own, eventReasons[c.unwritten.name], c.unwritten.text)
-		if err == nil || kube.StatusCode(err) == http.StatusForbidden {
-			c.unwritten = nil // a refusal would be repeated
+		code := kube.StatusCode(err)
+		passes := code == http.StatusUnauthorized || code == http.StatusTooManyRequests
+		if err == nil || code/100 == 4 && !passes { // a refusal would be repeated
+			c.unwritten = nil
 		}
 		if err != nil {
 			return err

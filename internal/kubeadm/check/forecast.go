@@ -114,6 +114,9 @@ func (f forecast) missingDeclarations() []string {
 			pods = append(pods, there...)
 		}
 	}
+	if len(pods) == 0 {
+		return nil
+	}
 	return f.Survey.Catalog.UndeclaredDrivers(pods)
 }
 
@@ -148,7 +151,7 @@ func (f forecast) whyStays(p *corev1.Pod) string {
 	case !f.survivorsOf(node.Name, fences):
 		return t.Why + ", so it needs a fence command"
 	case len(f.undeclaredOn(node.Name)) > 0:
-		return "its node uses a CSI driver that is not declared safe to fence"
+		return "a CSI driver is not declared safe for a fence"
 	case !kube.IsControlPlane(node):
 		return ofWorker
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -116,9 +115,15 @@ func placeAsStandIn(spec *corev1.PodSpec, avoids []string) {
 	}
 }
 
+var imageTag = regexp.MustCompile(`:[^:/]*$`)
+
 // PinImages gives a stand-in the images that the old pod ran, because a tag may have moved. An
-// image that was loaded into the node by hand has no digest that another node could pull.
+// image that was loaded into the node by hand has no digest that another node could pull, and the
+// cluster's DNS must not depend on a registry.
 func PinImages(standIn, old *corev1.Pod) {
+	if IsClusterDNS(old) {
+		return
+	}
 	ran := map[string]string{}
 	for _, s := range slices.Concat(old.Status.InitContainerStatuses, old.Status.ContainerStatuses) {
 		ran[s.Name] = s.ImageID
@@ -126,8 +131,9 @@ func PinImages(standIn, old *corev1.Pod) {
 	for _, all := range [][]corev1.Container{standIn.Spec.InitContainers, standIn.Spec.Containers} {
 		for i, c := range all {
 			repository, digest, isPulled := strings.Cut(ran[c.Name], "@")
-			name, _, _ := strings.Cut(path.Base(c.Image), ":")
-			if isPulled && path.Base(repository) == name && !strings.Contains(c.Image, "@") {
+			name := imageTag.ReplaceAllString(c.Image, "")
+			mayPull := c.ImagePullPolicy != corev1.PullNever
+			if isPulled && mayPull && strings.HasSuffix("/"+repository, "/"+name) {
 				all[i].Image += "@" + digest
 			}
 		}

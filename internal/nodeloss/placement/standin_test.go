@@ -52,6 +52,7 @@ func TestStandInRunsTheImageOfTheOldPod(t *testing.T) {
 		{"web:2", "docker-pullable://web@sha256:1", "web:2@sha256:1"},
 		{"web:2@sha256:2", "docker.io/library/web@sha256:1", "web:2@sha256:2"},
 		{"web:2", "docker.io/library/import-2027-01-01@sha256:1", "web:2"},
+		{"a.example/web:2", "b.example/web@sha256:1", "a.example/web:2"},
 		{"web:2", "sha256:1", "web:2"},
 		{"web:2", "", "web:2"},
 	} {

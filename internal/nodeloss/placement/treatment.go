@@ -169,18 +169,16 @@ func (c *Catalog) TreatmentOf(p *corev1.Pod) Treatment {
 	stays := c.whyStays(p, l, t)
 	once := whyOnlyOnce(p, l)
 	t.Why = cmp.Or(stays, once, whyNotReplaced(p, l, t.Immediate))
-	if t.Why == "" && policy == Default && !IsClusterDNS(p) {
+	switch {
+	case t.Why == "" && policy == Default && !IsClusterDNS(p):
+		// A fence for another pod does not move it either, because it may have data in an emptyDir.
 		t.LacksLabel = true
 		t.Why = "it does not have the label " + PolicyLabel + "=" + string(StandIn)
-	}
-	switch {
 	case t.Why == "":
 		t.Way = Replaced
 	case stays != "":
 	case ToleratesLoss(p):
-		if !t.LacksLabel {
-			t.Why = "it tolerates the taints of a lost node"
-		}
+		t.Why = "it tolerates the taints of a lost node"
 	default:
 		t.Way = Moves
 		t.NeedsFence = once != ""

@@ -131,8 +131,7 @@ func TestTreatmentOf(t *testing.T) {
 
 		{web, "", "", "volumes: [{csi: {driver: nfs}}]", "moves fence", "volume"},
 
-		{web, "plain", "", "", "moves", "not have the label"},
-		{web, "plain", "", "tolerations: [{operator: Exists}]", "stays", "not have the label"},
+		{web, "plain", "", "", "stays", "not have the label"},
 		{web, "plain", "stand-in", "", "replaced", ""},
 		{web, "never", "stand-in", "", "replaced", ""},
 		{"ReplicaSet/recreate", "plain", "", "", "moves fence", "Recreate"},
@@ -165,8 +164,8 @@ func TestOnlyClusterDNSNeedsNoLabel(t *testing.T) {
 	}{
 		{"kube-system", "k8s-app: kube-dns", Replaced},
 		{"kube-system", "k8s-app: kube-dns, twok/failover: never", Stays},
-		{"kube-system", "k8s-app: metrics-server", Moves},
-		{"plain", "k8s-app: kube-dns", Moves},
+		{"kube-system", "k8s-app: metrics-server", Stays},
+		{"plain", "k8s-app: kube-dns", Stays},
 	} {
 		p := parse[corev1.Pod](t, "metadata: {namespace: "+c.namespace+
 			", labels: {pod-template-hash: x, "+c.labels+"}, "+ownedBy("ReplicaSet/web")+"}")

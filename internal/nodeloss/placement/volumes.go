@@ -46,18 +46,18 @@ func (c *Catalog) volumesOf(p *corev1.Pod) (volumes []*corev1.PersistentVolume) 
 // replica there.
 const FenceLabel, FenceSafe = "twok/fence", "safe"
 
-// UndeclaredDrivers names the CSI drivers of some pods' volumes that are not known to survive a
-// fence.
+// UndeclaredDrivers names the CSI drivers that are not known to survive the fence of a node with
+// these pods. Each PersistentVolume counts, because its replicas may be on any node.
 func (c *Catalog) UndeclaredDrivers(pods []*corev1.Pod) (names []string) {
+	for _, v := range c.Volumes {
+		if v.Spec.CSI != nil {
+			names = append(names, v.Spec.CSI.Driver)
+		}
+	}
 	for _, p := range pods {
 		for _, v := range p.Spec.Volumes {
 			if v.CSI != nil {
 				names = append(names, v.CSI.Driver)
-			}
-		}
-		for _, v := range c.volumesOf(p) {
-			if v != nil && v.Spec.CSI != nil {
-				names = append(names, v.Spec.CSI.Driver)
 			}
 		}
 	}

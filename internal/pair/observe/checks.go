@@ -16,6 +16,7 @@ import (
 	"twok/internal/pair/failover"
 	"twok/internal/pair/preflight"
 	"twok/internal/pair/probe"
+	"twok/internal/pair/statefile"
 	"twok/internal/pair/stores"
 )
 
@@ -194,15 +195,15 @@ func (ins *Inspector) runChecks(ctx context.Context) {
 	for {
 		sections := ins.Checks.criticalSections.Load()
 		began := ins.standing()
-		wasBarred, failedOnData := ins.coreIsBarred(), ins.failsOnData()
-		if ins.outsideCriticalSection() || ins.fencedAndHindered() {
+		wasBarred, diskFailed := ins.coreIsBarred(), ins.fencedOnFailingDisk()
+		if ins.outsideCriticalSection() || ins.fencedAndBarred() || diskFailed {
 			certs := [2][]byte{
 				presentedCertificate(ins.cfg().Dialer.ClientTLS),
 				presentedCertificate(ins.cfg().Dialer.PeerTLS),
 			}
 			rotated := !bytes.Equal(ownCerts[0], certs[0]) || !bytes.Equal(ownCerts[1], certs[1])
 			outdated := rotated || f.HasGaps() || time.Since(lastDeep) >= deepCheckInterval
-			deep := outdated || ins.Checks.bars() || failedOnData
+			deep := outdated || ins.Checks.bars() || diskFailed
 			ownCerts = certs
 			if deep {
 				lastDeep = time.Now()
@@ -237,7 +238,7 @@ func (ins *Inspector) runChecks(ctx context.Context) {
 		}
 		unchanged := func() bool {
 			return ins.standing() == began && ins.coreIsBarred() == wasBarred &&
-				ins.failsOnData() == failedOnData &&
+				ins.fencedOnFailingDisk() == diskFailed &&
 				bytes.Equal(ownCerts[0], presentedCertificate(ins.cfg().Dialer.ClientTLS)) &&
 				bytes.Equal(ownCerts[1], presentedCertificate(ins.cfg().Dialer.PeerTLS))
 		}
@@ -282,16 +283,18 @@ func (ins *Inspector) outsideCriticalSection() bool {
 	return !v.Phase.WorksOnData() && v.Phase != failover.Fenced && !v.Locked
 }
 
-// fencedAndHindered says whether the agent keeps etcd down, and a check keeps it from rejoining, or
-// could name what does.
-func (ins *Inspector) fencedAndHindered() bool {
-	return ins.agent.View().Phase == failover.Fenced && (ins.Checks.bars() || ins.failsOnData())
+// fencedAndBarred says whether the agent keeps etcd down, and a check keeps it from rejoining.
+func (ins *Inspector) fencedAndBarred() bool {
+	return ins.agent.View().Phase == failover.Fenced && ins.Checks.bars()
 }
 
-// failsOnData says whether the core has failed to lock or change the data, as on a failing disk.
-func (ins *Inspector) failsOnData() bool {
-	why := ins.agent.View().Record.Why
-	return why == failover.LockFailed || why == failover.RewriteFailed
+// fencedOnFailingDisk is the one check that goes on while the agent keeps etcd down.
+func (ins *Inspector) fencedOnFailingDisk() bool {
+	if ins.agent.View().Phase != failover.Fenced {
+		return false
+	}
+	f := preflight.Facts{Dir: preflight.InspectDir(ins.cfg().DataDir, statefile.Name)}
+	return f.DiskFailure() != nil
 }
 
 // awaitsRejoin says whether this member waits to rejoin the survivor.

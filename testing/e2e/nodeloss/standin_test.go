@@ -208,21 +208,21 @@ func TestNoRoomForAStandIn(t *testing.T) {
 	s.awaitMoved("db", "important", "quota")
 }
 
-// Without the label, a lost pod only leaves its Service, until a fence for another pod moves it.
+// Without the label, a lost pod only leaves its Service, even if its node is fenced for another one.
 func TestWithoutConsent(t *testing.T) {
 	s := newScenario(t)
 	s.patch("/api/v1/namespaces/$ID", "metadata: {labels: {twok/failover: null}}")
 	s.deploy(web, db, app{name: "asks", labels: "twok/failover: stand-in"})
-	s.forbid("try|stand-in", "web")
-	allowDeletions := s.forbid(deletions, ".*")
+	s.forbid("try|stand-in|"+deletions, "web")
 	s.start()
 	s.loseSite()
 	s.awaitEndpoint("web", false)
 	s.awaitMoved("asks")
-	s.awaitRounds(4)
-	allowDeletions()
 	s.a.fence.exits(0)
-	s.awaitMoved("web", "db")
+	s.awaitMoved("db")
+	s.a.boot()
+	s.awaitTidy()
+	s.awaitAsBefore("web")
 }
 
 // The controller manager may have been on the lost node. It ignores a ReplicaSet that is being deleted.

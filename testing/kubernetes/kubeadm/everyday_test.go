@@ -60,6 +60,7 @@ func (c *cluster) startInjector() {
 	cert, key := lab.NewCA("injector", lab.ValidFor(24*time.Hour), lab.ValidAt("injector.default.svc")).PEM()
 	c.a.Put("/root/injector.yaml", fmt.Appendf(nil, injectorManifest, string(cert)+string(key),
 		base64.StdEncoding.EncodeToString(cert)), 0o600)
+	c.kubectl("label --overwrite namespace default twok/failover=stand-in")
 	c.kubectl("apply -f injector.yaml")
 	c.kubectl("run trial --image trial -l app=meshed --dry-run=server -o yaml | grep sidecar")
 }

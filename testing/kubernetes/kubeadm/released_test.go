@@ -24,6 +24,11 @@ func TestBesideLastRelease(t *testing.T) {
 	for _, m := range c.controlPlane {
 		c.step(m.Name + " loses its power")
 		survivor := c.otherOfPair(m)
+		label := "=stand-in"
+		if survivor == c.a {
+			label = "-" // 0.5.0 needs no label, and takes that one for never
+		}
+		c.kubectl("label --overwrite namespace probe twok/failover" + label)
 		c.prepareLoss(m, m, survivor)
 		c.Logf("FIGURE with the watcher of %s: %v", survivor.Name,
 			c.measure(survivor, 3*time.Minute, func() { c.lose(m) }, "dns", "spread", "single"))
