@@ -99,7 +99,7 @@ func TestConfiguredWrong(t *testing.T) {
 	}{
 		{"no such bucket", func(c *Config) { c.Bucket = "none" }, arbiter.ErrMisconfigured, []string{"NoSuchBucket", "create the bucket"}},
 		{"wrong region", func(c *Config) { c.Region = "eu-central-1" }, arbiter.ErrMisconfigured, []string{"AuthorizationHeaderMalformed", "us-east-1", "region"}},
-		{"wrong key", func(c *Config) { c.credentials = keys("nobody", g.Secret) }, arbiter.ErrForbidden, []string{"XAdminUserNotFound", "access key"}},
+		{"wrong key", func(c *Config) { c.credentials = keys("nobody", g.Secret) }, arbiter.ErrForbidden, []string{"InvalidAccessKeyId", "access key"}},
 		{"wrong secret", func(c *Config) { c.credentials = keys(g.Key, "wrong") }, arbiter.ErrForbidden, []string{"SignatureDoesNotMatch", "secret"}},
 	} {
 		cfg := ok

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"twok/internal/daemon/check"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/member"
 	"twok/testing/lab"
@@ -217,6 +218,19 @@ func TestEmptyDiskWithoutAHook(t *testing.T) {
 	a.EtcdFlags("--initial-cluster", "a="+a.AdvertisedPeerURL)
 	p.HealLink()
 	p.WaitForWhole()
+}
+
+// kubeadm's first node keeps the flags with which it has founded the cluster.
+func TestCheckBesideFoundingFlags(t *testing.T) {
+	long(t)
+	p := forcing(t, "3.6", external)
+	a := p.Site("a")
+	a.EtcdFlags("--initial-cluster", "a="+a.AdvertisedPeerURL)
+	p.Must(a.KillEtcd())
+	lab.Until(t, "the check passes beside the new flags", func() bool {
+		code, r := p.check("a")
+		return code == 0 && slices.Contains(check.Names(r.Checks, check.Warning), "initial-cluster")
+	})
 }
 
 // An etcd that has never been in a pair starts without the arbiter.

@@ -13,6 +13,7 @@ import (
 	"twok/internal/daemon"
 	etcdapi "twok/internal/etcd/api"
 	"twok/internal/pair/failover"
+	"twok/internal/pair/member"
 	"twok/internal/pair/preflight"
 	"twok/internal/pair/statefile"
 	"twok/internal/pair/vitals"
@@ -171,6 +172,9 @@ func (p *Poller) Run(ctx context.Context) {
 
 // PollOnce polls the local etcd, the other member and etcd's process once, instead of Run.
 func (p *Poller) PollOnce(ctx context.Context) {
+	p.mu.Lock()
+	p.data.hasWAL = member.IdentifyWAL(p.cfg.DataDir) != member.WALIdentity{}
+	p.mu.Unlock()
 	p.pollLocal(ctx, 0)
 	p.probeOther(ctx, 0)
 	p.readProcess(ctx, 0)
