@@ -107,7 +107,8 @@ func azureWithSAS(t *testing.T) *emulator {
 	container := "http://" + s.Addr + "/" + lab.AzureAccount + "/arbiter"
 	must(t, send(http.MethodPut, container+"?restype=container&"+admin.Encode(), "", nil))
 	return &emulator{addr: s.Addr,
-		form: "azblob://arbiter/%s?storage_account=" + lab.AzureAccount + "&endpoint=http://%s/" + lab.AzureAccount,
+		// Azurite reports a geo-redundant account.
+		form: "azblob://arbiter/%s?consistent=true&storage_account=" + lab.AzureAccount + "&endpoint=http://%s/" + lab.AzureAccount,
 		file: fileWith(t, containerSAS(t, "rw", year)), wrong: fileWith(t, containerSAS(t, "rw", -time.Hour)),
 		put: func(name string, value []byte) error {
 			return send(http.MethodPut, container+"/"+name+"?"+admin.Encode(), string(value), http.Header{"X-Ms-Blob-Type": {"BlockBlob"}})

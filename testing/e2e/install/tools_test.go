@@ -25,7 +25,8 @@ func buildTools(ctx context.Context) error {
 	_, ctlErr := lab.Etcdctl(ctx, "3.7", os.Stderr)
 	_, utlErr := lab.Etcdutl(ctx, "3.7", os.Stderr)
 	_, lastErr := lab.ReleasedProgram(ctx, withoutFormerArbiter)
-	if err := errors.Join(etcdErr, ctlErr, utlErr, lastErr); err != nil || !everything {
+	_, debianErr := lab.DebianEtcdctl(ctx, os.Stderr)
+	if err := errors.Join(etcdErr, ctlErr, utlErr, lastErr, debianErr); err != nil || !everything {
 		return err
 	}
 	_, etcdErr = lab.Etcd(ctx, "3.6", os.Stderr)
