@@ -2,7 +2,6 @@ package endpoints
 
 import (
 	"context"
-	"errors"
 	"io"
 	"math/rand/v2"
 	"net/http"
@@ -26,8 +25,6 @@ const (
 	// times in a row.
 	retryInterval = 100 * time.Millisecond
 	maxBurst      = 5
-	// maxRetryAfter limits what Retry-After can ask for.
-	maxRetryAfter = 10 * time.Second
 )
 
 // Publisher keeps one node's slice. It is a [daemon.Daemon].
@@ -255,8 +252,8 @@ func (p *Publisher) runRound(ctx context.Context) (pause time.Duration, throttle
 	if wrote {
 		p.reader.forceFullRead()
 	}
-	if e, ok := errors.AsType[*kube.StatusError](err); ok && e.Code == http.StatusTooManyRequests {
-		return min(max(e.RetryAfter, interval), maxRetryAfter), true, nil
+	if pause, isThrottled := kube.Throttled(err); isThrottled {
+		return max(pause, interval), true, nil
 	}
 	if p.burstRounds > maxBurst {
 		return interval, false, nil

@@ -77,6 +77,16 @@ func StatusCode(err error) int {
 	return 0
 }
 
+// Throttled says whether an overloaded apiserver has refused a request, and for how long it asks to
+// be left alone, up to a limit that keeps a failover possible.
+func Throttled(err error) (pause time.Duration, is bool) {
+	const longest = 10 * time.Second
+	if e, ok := errors.AsType[*StatusError](err); ok && e.Code == http.StatusTooManyRequests {
+		return min(e.RetryAfter, longest), true
+	}
+	return 0, false
+}
+
 func newStatusError(resp *http.Response, body []byte) *StatusError {
 	seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After")) // without it there is no wait
 	return &StatusError{

@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"twok/internal/daemon"
 	"twok/internal/kube"
 	"twok/internal/nodeloss/placement"
 	"twok/internal/roundtrip"
@@ -117,6 +118,9 @@ func (c *controller) loop(ctx context.Context) {
 		}
 		if err != nil || c.plan.awaitsAnswer || c.plan.busy && c.isQuick() {
 			wait = quickInterval
+		}
+		if pause, isThrottled := kube.Throttled(err); isThrottled {
+			daemon.Sleep(ctx, pause-wait) // which no probe cuts short
 		}
 		select {
 		case <-ctx.Done():

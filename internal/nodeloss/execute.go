@@ -116,7 +116,8 @@ func (e *executor) finish(a act, err error) {
 		delete(e.failures, a.key())
 	default:
 		count := e.failures[a.key()].count + 1
-		retryAt := time.Now().Add(backOff(firstRewrite, lastRewrite, count))
+		pause, _ := kube.Throttled(err)
+		retryAt := time.Now().Add(max(pause, backOff(firstRewrite, lastRewrite, count)))
 		e.failures[a.key()] = failure{count, retryAt, err}
 		if count == 1 {
 			e.errors.warn("the action "+string(a.kind)+", which will be retried,", err)

@@ -88,13 +88,7 @@ func (t *traffic) readFlows() (err error) {
 	if err != nil {
 		return fmt.Errorf("conntrack: %w", err)
 	}
-	t.flows = map[connection]*conntrack.Flow{}
-	for i, f := range flows {
-		if sent := f.TupleOrig; sent.Proto.Protocol == unix.IPPROTO_TCP {
-			t.flows[connection{netip.AddrPortFrom(sent.IP.SourceAddress, sent.Proto.SourcePort),
-				netip.AddrPortFrom(sent.IP.DestinationAddress, sent.Proto.DestinationPort)}] = &flows[i]
-		}
-	}
+	t.setFlows(flows)
 	return nil
 }
 

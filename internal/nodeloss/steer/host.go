@@ -73,7 +73,7 @@ func (h Host) Check(service Service) error {
 	if err := checkAbort(); err != nil {
 		return err
 	}
-	t, err := h.readTraffic(false)
+	t, err := h.readTraffic(true)
 	defer t.close()
 	if err != nil {
 		return err
@@ -85,17 +85,13 @@ func (h Host) Check(service Service) error {
 		hookErr = errors.Join(trial.set(h, service.Address, service.Address, []uint64{noNetwork}),
 			trial.remove())
 	}
-	if rulesErr == nil && hookErr == nil {
-		return nil
-	}
-	switch err := t.readFlows(); {
+	switch {
 	case t.datapathAfter(datapath{}, service.Address, service.Endpoints).isOnlyNetfilter():
 		return rulesErr
 	case hookErr != nil:
-		return errors.Join(fmt.Errorf("%w, which is harmless only with kube-proxy", hookErr), err)
-	default:
-		return err
+		return fmt.Errorf("%w, which is harmless only with kube-proxy", hookErr)
 	}
+	return nil
 }
 
 // checkAbort ends a connection of this process to itself.

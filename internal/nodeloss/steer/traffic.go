@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ti-mo/conntrack"
+	"golang.org/x/sys/unix"
 )
 
 // This file has the pure functions that decide from the node's connections. A pod's connection to
@@ -27,6 +28,21 @@ type traffic struct {
 
 // stuckAfter is more retries than a link that merely loses packets usually needs.
 const stuckAfter = 2
+
+// setFlows keeps the flow that translates a connection. With conntrack zones, as Antrea uses them, a
+// connection has a flow in each zone that it passes.
+func (t *traffic) setFlows(flows []conntrack.Flow) {
+	t.flows = map[connection]*conntrack.Flow{}
+	for i, f := range flows {
+		sent := f.TupleOrig
+		c := connection{netip.AddrPortFrom(sent.IP.SourceAddress, sent.Proto.SourcePort),
+			netip.AddrPortFrom(sent.IP.DestinationAddress, sent.Proto.DestinationPort)}
+		_, isTranslated := t.translationOf(c)
+		if sent.Proto.Protocol == unix.IPPROTO_TCP && !isTranslated {
+			t.flows[c] = &flows[i]
+		}
+	}
+}
 
 func (t *traffic) translationOf(c connection) (backend netip.Addr, isTranslated bool) {
 	f, has := t.flows[c]

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ti-mo/conntrack"
+	"golang.org/x/sys/unix"
 )
 
 // networkOf takes sockets as LOCAL>REMOTE, without the 10.0.0. of each address.
@@ -60,6 +61,20 @@ func TestIdleConnectionsThatEnd(t *testing.T) {
 			datapath: datapath{netfilter: c.netfilter}, hasHooked: c.hasHooked})
 		if (len(got) > 0) != c.ends {
 			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
+
+func TestConnectionInTwoZones(t *testing.T) {
+	c, server := connection{endAt("5:4000"), endAt("9:443")}, endAt("2:6443").Addr()
+	plain := conntrack.NewFlow(unix.IPPROTO_TCP, 0, c.local.Addr(), c.remote.Addr(), 4000, 443, 0, 0)
+	translated := plain
+	translated.Zone, translated.TupleReply.IP.SourceAddress = 65520, server
+	for _, flows := range [][]conntrack.Flow{{plain, translated}, {translated, plain}} {
+		var seen traffic
+		seen.setFlows(flows)
+		if backend, _ := seen.translationOf(c); backend != server || seen.flows[c].Zone != 65520 {
+			t.Errorf("with the zone %d first, it leads to %v", flows[0].Zone, backend)
 		}
 	}
 }
