@@ -74,7 +74,8 @@ func evaluateFencedPods(f *facts.Facts) check.Result {
 		"and after five minutes Kubernetes would evict them", ahead.stranded())
 	switch drivers := ahead.missingDeclarations(); {
 	case len(drivers) > 0:
-		says.add("no node is fenced, because it may have the only up-to-date replica of a volume of", drivers)
+		says.add("no node is fenced, because it may have the only up-to-date replica "+
+			"of a volume of", drivers)
 		return warned(says.String(), "read "+statePage+"#what-a-fence-can-do; for a driver that is "+
 			"safe, run kubectl label csidriver "+ui.ShellWord(drivers[0])+" "+placement.FenceLabel+"="+
 			placement.FenceSafe)

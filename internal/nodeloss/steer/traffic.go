@@ -29,8 +29,8 @@ type traffic struct {
 // stuckAfter is more retries than a link that merely loses packets usually needs.
 const stuckAfter = 2
 
-// setFlows keeps the flow that translates a connection. With conntrack zones, as Antrea uses them, a
-// connection has a flow in each zone that it passes.
+// setFlows keeps the flow that translates a connection. With conntrack zones, as Antrea uses them,
+// a connection has a flow in each zone that it passes.
 func (t *traffic) setFlows(flows []conntrack.Flow) {
 	t.flows = map[connection]*conntrack.Flow{}
 	for i, f := range flows {
