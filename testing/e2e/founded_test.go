@@ -19,6 +19,7 @@ func grown(t *testing.T, minor string, mode lab.Mode) *pair {
 	a, b := p.Site("a"), p.Site("b")
 	a.EtcdFlags("--initial-cluster", "a="+a.AdvertisedPeerURL)
 	p.Must(a.Start())
+	p.reason("a", "one-member") // until then, the agent may stop a new cluster to read the record
 	p.Must(a.WaitServing(p.WaitContext()))
 	lab.Eventually(p, "add b", func(ctx context.Context) error {
 		_, err := p.Client("a").MemberAdd(ctx, []string{b.AdvertisedPeerURL})

@@ -153,6 +153,7 @@ func TestLearnerThatPanics(t *testing.T) {
 // Rules: P13, P22.
 func TestUpgradeThatWouldPanic(t *testing.T) {
 	long(t)
+	panicking := lab.Binary(t, "3.7.0") // 3.7.4 does not
 	p := prepare(t, "3.5", func(c *lab.Config) {
 		c.AgentFlags = append(c.AgentFlags, "--on-stop", "hand-over")
 		// Otherwise a's agent makes its etcd take a snapshot once it is alone, which cures b (P33).
@@ -182,7 +183,7 @@ func TestUpgradeThatWouldPanic(t *testing.T) {
 	// An agent that outlived the hand-over would start 3.6 again, and so cure b too.
 	p.Must(p.Site("b").Stop())
 	p.role("a", "alone")
-	binaries["b"].point(lab.Binary(t, "3.7"))
+	binaries["b"].point(panicking)
 	p.Must(p.Site("b").Start())
 	h := p.stuck("b")
 	if !strings.HasPrefix(h.Stuck.EtcdFatal, "panic: ") || !strings.Contains(h.Remedy, h.Stuck.EtcdFatal) {

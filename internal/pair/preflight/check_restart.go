@@ -167,7 +167,8 @@ func checkNextStart(f *Facts) check.Result {
 func checkUpgrade(f *Facts) check.Result {
 	old := f.OldEntries
 	const seen = "the log has a request from etcd 3.5 at index %d, after the newest snapshot: %s"
-	next := minor(cmp.Or(f.Process.Next.Version, f.Process.Version))
+	version := cmp.Or(f.Process.Next.Version, f.Process.Version)
+	next := minor(version)
 	switch {
 	case old.Err != nil:
 		return unchecked("check again", "not checked: %v", old.Err)
@@ -178,7 +179,9 @@ func checkUpgrade(f *Facts) check.Result {
 	case old.Last <= old.Snapshot:
 		return ok("the log has nothing on which etcd 3.7 would panic")
 	case next == "3.6":
-		return warn("", seen, old.Last, "etcd 3.7 would panic on it at each start")
+		return warn("", seen, old.Last, "before 3.7.4, etcd 3.7 would panic on it at each start")
+	case !olderPatch(version, "3.7", 4):
+		return ok("etcd %s skips the requests from etcd 3.5 in the log", version)
 	case minor(f.Etcd.Version) == "3.6":
 		return refuse("", seen, old.Last, "the installed etcd "+next+" would panic on it at its start")
 	}

@@ -86,10 +86,10 @@ var checks = []Check{
 			"runs; in supervise mode, that is the command after `--`",
 		Remedy: useSupportedEtcd + "; for a later etcd, upgrade twok"},
 	{Name: "etcd-upgrade", Bars: true, evaluate: checkUpgrade, Is: ofFiles, needs: aVersion,
-		Meaning: "etcd 3.7 could start on this log. It panics on internal requests written by 3.5, " +
-			"until 3.6 has taken a snapshot after them",
-		Remedy: "keep etcd 3.6 on both members until it has taken a snapshot, which it does after " +
-			"10,000 writes (--snapshot-count)"},
+		Meaning: "etcd 3.7 could start on this log. Before 3.7.4 it panics on internal requests " +
+			"written by 3.5, until 3.6 has taken a snapshot after them",
+		Remedy: "upgrade to 3.7.4 or later, or keep etcd 3.6 on both members until it has taken a " +
+			"snapshot, which it does after 10,000 writes (--snapshot-count)"},
 	{Name: "etcd-flags", Bars: true, evaluate: checkFlags, needs: etcdsFlags, cause: 5,
 		Is: ofProcess | stopsRejoin,
 		Meaning: "etcd's flags can be read, and it runs without `--force-new-cluster`, " +

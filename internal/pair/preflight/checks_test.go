@@ -144,6 +144,8 @@ var wrong = []struct {
 	{"a snapshot after them", func(f *Facts) { f.OldEntries = OldEntries{Last: 7, Snapshot: 7} }, "etcd-upgrade", check.OK, "", "", ""},
 	{"3.7 is installed for them", func(f *Facts) { f.OldEntries.Last, f.Process.Next.Version = 7, "3.7.3" },
 		"etcd-upgrade", check.Refused, "the installed etcd 3.7", "keep etcd 3.6", ""},
+	{"a 3.7 that skips them", func(f *Facts) { f.OldEntries.Last, f.Process.Next.Version = 7, "3.7.4" },
+		"etcd-upgrade", check.OK, "skips", "", ""},
 	{"kubeadm's first node", func(f *Facts) {
 		f.Running, f.Process.Restarter = true, Restarter{Manager: etcdprocess.Manager{Pod: true}}
 		f.Process.Flags.Founds, f.Process.Flags.PeerTLS.Cert = true, "/etc/kubernetes/pki/etcd/peer.crt"
