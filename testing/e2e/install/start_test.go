@@ -78,7 +78,7 @@ func (o *operator) foundOnEmptyDisk() {
 	o.a.Run("cp /etc/default/etcd /root/settings; sed -i 's/,b=[^\"]*//' /etc/default/etcd")
 	o.systemctl(o.a, "stop")
 	o.a.Run(fmt.Sprintf("find %s -mindepth 1 -delete", o.a.dataDir))
-	o.systemctl(o.a, "start")
+	o.a.Run("systemctl start --no-block " + o.a.unit) // the agent ends the first etcd, so that job fails
 	o.armed()
 	if out, code := o.a.Try(fmt.Sprintf("ls -d %s/member.set-aside-*/wal", o.a.dataDir)); code == 0 {
 		o.Errorf("etcd has founded a cluster: %s", out)
