@@ -71,14 +71,17 @@ func (o *operator) restoreOneMember() {
 	o.waits(o.a, "founded-anew")
 	o.told(o.a, "restored on this member only")
 	o.a.Run(fmt.Sprintf("systemctl stop etcd; rm -r %[1]s %[1]s.old; chown etcd /var/lib/etcd", o.a.dataDir))
-	o.systemctl(o.a, "start")
+	o.startOnEmptyDisk(o.a)
 }
+
+// startOnEmptyDisk follows docs/tasks/replace-machine.md, because the first etcd may be ended.
+func (o *operator) startOnEmptyDisk(m member) { m.Run("systemctl start --no-block " + m.unit) }
 
 func (o *operator) foundOnEmptyDisk() {
 	o.a.Run("cp /etc/default/etcd /root/settings; sed -i 's/,b=[^\"]*//' /etc/default/etcd")
 	o.systemctl(o.a, "stop")
 	o.a.Run(fmt.Sprintf("find %s -mindepth 1 -delete", o.a.dataDir))
-	o.a.Run("systemctl start --no-block " + o.a.unit) // the agent ends the first etcd, so that job fails
+	o.startOnEmptyDisk(o.a)
 	o.armed()
 	if out, code := o.a.Try(fmt.Sprintf("ls -d %s/member.set-aside-*/wal", o.a.dataDir)); code == 0 {
 		o.Errorf("etcd has founded a cluster: %s", out)
