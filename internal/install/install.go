@@ -178,7 +178,7 @@ func (p *Prepared) Apply(ctx context.Context) (_ Result, err error) {
 		return Result{}, err
 	}
 	next := append([]string{}, in.next...) // [] in JSON, and not null
-	return Result{Unit: in.Name, Changed: changed, State: state, Next: next,
+	return Result{Unit: in.Name, Changed: changed || in.etcdEdit != nil, State: state, Next: next,
 		JoinToken: in.joinToken}, nil
 }
 

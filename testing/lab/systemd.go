@@ -16,6 +16,9 @@ import (
 // Systemd is a real systemd, the first process of namespaces of its own. It has the test's network
 // and files, except /run.
 type Systemd struct {
+	// BootEndsAt names a unit whose start ends the wait for a boot that another unit holds up.
+	BootEndsAt string
+
 	testing.TB
 	pid int
 	// kill ends it with all its units at once. It is nil if that has been done.
@@ -126,6 +129,9 @@ func (s *Systemd) start(place *Place, site string, hierarchies []string, script 
 
 // hasBooted also holds if a unit has failed, as one may on a machine that boots again.
 func (s *Systemd) hasBooted() bool {
+	if s.BootEndsAt != "" {
+		return s.command("is-active", s.BootEndsAt).Run() == nil
+	}
 	state, _ := s.command("is-system-running").Output() // it fails unless the state is "running"
 	return string(state) == "running\n" || string(state) == "degraded\n"
 }

@@ -59,9 +59,9 @@ func TestProbe(t *testing.T) {
 		if strings.Contains(out, "old versions") || !strings.Contains(out, "durability") {
 			t.Error(out)
 		}
-		// Azurite reports Azure's default redundancy.
-		if strings.Contains(out, "Standard_RAGRS") != strings.HasPrefix(e.form, "azblob:") {
-			t.Error(out)
+		if strings.HasPrefix(e.form, "azblob:") { // Azurite reports Azure's default redundancy
+			unvouched := strings.Replace(e.url("pair"), "consistent=true&", "", 1)
+			twok(t, credentialsFile+"="+e.file, 25, "Standard_RAGRS", "arbiter", "probe", unvouched)
 		}
 		twok(t, credentialsFile+"="+e.wrong, 20, "refused access", "arbiter", "probe", e.url("pair"))
 	})

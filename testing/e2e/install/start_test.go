@@ -104,6 +104,7 @@ func (o *operator) bootWithoutRoute() {
 	o.told(o.a, bringBack)
 	o.a.PowerOff()
 	o.isolate(o.a)
+	o.a.BootEndsAt = "twok-agent.service" // etcd's unit waits, as one without a quorum does
 	o.a.PowerOn()
 	o.waits(o.a, "start-waits")
 	o.a.Says("journalctl -u etcd", 0, "twok allow-start")
