@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 
 	"github.com/urfave/cli/v2"
 
@@ -48,7 +49,7 @@ type allowStartOptions struct {
 func (o *allowStartOptions) settings() setting.Set {
 	return setting.Set{
 		setting.Text(&o.dataDir, "data-dir", "etcd's data directory").
-			Default("the installed agent's").Required(),
+			Default("the installed agent's, or $ETCD_DATA_DIR").Required(),
 		setting.Bool(&o.yes, "yes", "do not prompt for confirmation").Typed(),
 		setting.Bool(&o.json, "json", "print one JSON object {allowed, fenced, remedy}"),
 		configDirSetting(&o.configDir),
@@ -57,9 +58,13 @@ func (o *allowStartOptions) settings() setting.Set {
 }
 
 func (o *allowStartOptions) complete(c *cli.Context, settings setting.Set) error {
-	return o.completeWith(c, settings, func() install.Target {
+	err := o.completeWith(c, settings, func() install.Target {
 		return install.Target{SettingsFile: o.settingsFile, WantsDataDir: true}
 	})
+	if dir := os.Getenv("ETCD_DATA_DIR"); err == nil && dir != "" { // in etcd's container
+		return settings.Named("data-dir").Offer("ETCD_DATA_DIR", dir)
+	}
+	return err
 }
 
 func (o *allowStartOptions) run(c *cli.Context) error {

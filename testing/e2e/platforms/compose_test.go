@@ -47,6 +47,12 @@ func (w *world) replaceArbiter(first *machine, host string) {
 	move := first.page("from the new arbiter") +
 		"sed -i 's|^TWOK_ARBITER=.*|TWOK_ARBITER=" + w.access.url + "|' .env; docker compose up --detach"
 	first.Run(move)
+	waits := func(st agent.Status) bool { return st.Reason == "start-waits" }
+	if host == w.ip(lab.ArbiterSite) {
+		first.until("waits for a record", waits)
+		first.Says(first.page("allow-start"), 0)
+		first.until("leads alone", isAlone)
+	}
 	first.Says(first.page("--rebind"), 0, "automatically")
 	if isAlone(first.until("has a leader", func(st agent.Status) bool { return st.Phase().HasLeader() })) {
 		first.until("has read the record", func(st agent.Status) bool { return st.Reason == "alone" })
