@@ -106,7 +106,8 @@ func (w *world) refusals(atMembers string) {
 		m.Says("twok service install agent", 2, "needs --arbiter")
 		m.Says(join, 2, "no join token was given")
 		m.Says(w.pasting("head -c 100 | "+join), 2, "damaged or incomplete")
-		m.Says(w.pasting(join+" --arbiter https://arbiter.example:1/x"), 1, "nothing was installed")
+		m.Says(w.pasting(join+" --arbiter https://arbiter.example:1/my-pair"), 1, "nothing was installed")
+		m.Says(w.pasting(join+" --arbiter https://arbiter.example:7379/x"), 2, "does not open the record")
 		m.Says(w.pasting(join+" --print"), 0, "TWOK_ARBITER=https://arbiter.example:7379/my-pair")
 		m.Says("runuser -u nobody -- "+install, 1, "needs root")
 		m.Says(install+" --arbiter-token-file nowhere", 2, "/root/nowhere: no such file")
@@ -131,7 +132,7 @@ func (w *world) installAgents(commands string) {
 		m.Says("stat -c '%n %a %U' /etc/twok/*; systemctl is-enabled twok-agent; "+
 			"systemctl show --property Restart "+m.unit, 0,
 			"agent.env 600 root", "arbiter-token 600 "+m.user, "enabled", "Restart=always")
-		m.Says("cat /etc/twok/agent.env", 0, "TWOK_ON_LOSS=stop")
+		m.Says("! grep TWOK_ON_LOSS=serve /etc/twok/agent.env", 0)
 		if out := m.Run("twok service install agent"); strings.Contains(out, "WARNING") {
 			w.Errorf("the installation has left something to warn of:\n%s", out)
 		}
@@ -148,7 +149,7 @@ func (w *world) installAgents(commands string) {
 // repeatArbiter changes the arbiter under running agents, whose CA and token stay valid.
 func (w *world) repeatArbiter() {
 	w.same(w.third, files+"; "+pid("twok-arbiter"), func() {
-		w.third.Says("twok service install arbiter", 0, "nothing had to be changed", "arbiter.example")
+		w.third.Says("twok service install arbiter", 0, "nothing had to be changed", "--join-token-for")
 	})
 	w.same(w.third, "cat /etc/twok-arbiter/{token,ca.pem}", func() {
 		w.third.Says("twok service install arbiter --host "+w.net.Host("third"), 0, "cert.pem")
