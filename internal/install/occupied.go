@@ -123,6 +123,7 @@ func listeningSockets(port int) (links []string, err error) {
 	if err != nil {
 		return nil, err
 	}
+	//lint:ignore SA1019 netlink needs CONFIG_INET_DIAG, and /proc works on each kernel.
 	for _, read := range []func() (procfs.NetTCP, error){proc.NetTCP, proc.NetTCP6} {
 		table, err := read()
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a kernel may have no IPv6

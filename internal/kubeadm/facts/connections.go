@@ -70,6 +70,7 @@ const (
 // readOutgoing leaves out the connections that a listener has accepted.
 func readOutgoing(proc procfs.FS) (map[string]netip.AddrPort, error) {
 	var sockets procfs.NetTCP
+	//lint:ignore SA1019 netlink needs CONFIG_INET_DIAG, and /proc works on each kernel.
 	for _, read := range []func() (procfs.NetTCP, error){proc.NetTCP, proc.NetTCP6} {
 		table, err := read()
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a kernel may have no IPv6
