@@ -84,10 +84,10 @@ With "-- etcd FLAGS...", the unit is twok-etcd.service. It runs etcd with the en
 etcd's original unit, which becomes a second name for it. This restarts etcd, as does every later
 change.
 
-The defaults of --claim-after and --on-stop apply only to the first installation.
+The defaults of --claim-after, --on-stop and --on-loss apply only to the first installation.
 
 ` + arbiterAccessHelp,
-		defaults: map[string]string{"on-stop": "hand-over",
+		defaults: map[string]string{"on-stop": "hand-over", "on-loss": "stop",
 			"claim-after": "5s, or etcd's election timeout if that is longer"},
 		declare: func(o *installOptions) {
 			o.notStored = append(o.notStored, o.join.settings()...)

@@ -29,11 +29,14 @@ func (in *installation) planJoinOnly(ctx context.Context, etcd etcdprocess.Local
 }
 
 // applyJoinOnly does not fail the installation, because a running agent holds such a start too.
-func (in *installation) applyJoinOnly(ctx context.Context) {
-	if in.etcdEdit != nil {
-		fmt.Fprintln(in.options.Log, in.describeJoinOnly())
-		in.warnOfFounding(in.etcdEdit.Apply(ctx, in.options.Log))
+func (in *installation) applyJoinOnly(ctx context.Context) (changed bool) {
+	if in.etcdEdit == nil {
+		return false
 	}
+	fmt.Fprintln(in.options.Log, in.describeJoinOnly())
+	err := in.etcdEdit.Apply(ctx, in.options.Log)
+	in.warnOfFounding(err)
+	return err == nil
 }
 
 func (in *installation) describeJoinOnly() string {

@@ -172,13 +172,13 @@ func (p *Prepared) Apply(ctx context.Context) (_ Result, err error) {
 	if err != nil {
 		return Result{}, ui.Hint(err, "fix the cause, and run the same command again")
 	}
-	in.applyJoinOnly(ctx)
+	changed = in.applyJoinOnly(ctx) || changed
 	state, err := in.wait(ctx)
 	if err != nil {
 		return Result{}, err
 	}
 	next := append([]string{}, in.next...) // [] in JSON, and not null
-	return Result{Unit: in.Name, Changed: changed || in.etcdEdit != nil, State: state, Next: next,
+	return Result{Unit: in.Name, Changed: changed, State: state, Next: next,
 		JoinToken: in.joinToken}, nil
 }
 

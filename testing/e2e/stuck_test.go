@@ -153,7 +153,7 @@ func TestLearnerThatPanics(t *testing.T) {
 // Rules: P13, P22.
 func TestUpgradeThatWouldPanic(t *testing.T) {
 	long(t)
-	panicking := lab.Binary(t, "3.7.0") // 3.7.4 does not
+	panicking := lab.Binary(t, "3.7.0") // from 3.7.4 on, etcd skips such a request
 	p := prepare(t, "3.5", func(c *lab.Config) {
 		c.AgentFlags = append(c.AgentFlags, "--on-stop", "hand-over")
 		// Otherwise a's agent makes its etcd take a snapshot once it is alone, which cures b (P33).

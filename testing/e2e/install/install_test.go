@@ -1,6 +1,7 @@
 package install
 
 import (
+	"encoding/base64"
 	"fmt"
 	"regexp"
 	"strings"
@@ -132,7 +133,7 @@ func (w *world) installAgents(commands string) {
 		m.Says("stat -c '%n %a %U' /etc/twok/*; systemctl is-enabled twok-agent; "+
 			"systemctl show --property Restart "+m.unit, 0,
 			"agent.env 600 root", "arbiter-token 600 "+m.user, "enabled", "Restart=always")
-		m.Says("! grep TWOK_ON_LOSS=serve /etc/twok/agent.env", 0)
+		m.Says("cat /etc/twok/agent.env", 0, "TWOK_ON_LOSS=stop")
 		if out := m.Run("twok service install agent"); strings.Contains(out, "WARNING") {
 			w.Errorf("the installation has left something to warn of:\n%s", out)
 		}
@@ -150,6 +151,10 @@ func (w *world) installAgents(commands string) {
 func (w *world) repeatArbiter() {
 	w.same(w.third, files+"; "+pid("twok-arbiter"), func() {
 		w.third.Says("twok service install arbiter", 0, "nothing had to be changed", "--join-token-for")
+		url := strings.Split(w.third.Run("twok service install arbiter --join-token-for my-pair 2>&1 | tail -n 1"), ".")[1]
+		if text, err := base64.RawURLEncoding.DecodeString(url); err != nil || !strings.Contains(string(text), "arbiter.example") {
+			w.Errorf("the join token has lost the arbiter's name: %v", err)
+		}
 	})
 	w.same(w.third, "cat /etc/twok-arbiter/{token,ca.pem}", func() {
 		w.third.Says("twok service install arbiter --host "+w.net.Host("third"), 0, "cert.pem")

@@ -86,7 +86,8 @@ func (o *operator) foundOnEmptyDisk() {
 	if out, code := o.a.Try(fmt.Sprintf("ls -d %s/member.set-aside-*/wal", o.a.dataDir)); code == 0 {
 		o.Errorf("etcd has founded a cluster: %s", out)
 	}
-	o.a.Says("twok service install agent && cat /etc/default/etcd", 0, "ETCD_INITIAL_CLUSTER_STATE=")
+	o.a.Says("twok service install agent --json && cat /etc/default/etcd", 0, `"changed": true`,
+		"ETCD_INITIAL_CLUSTER_STATE=")
 	o.a.Run("cp /root/settings /etc/default/etcd")
 	o.systemctl(o.a, "restart")
 }
