@@ -132,8 +132,9 @@ bin/steps: FORCE
 steps: bin/steps ## list each step of the tests, with its tier and what it needs
 	@bin/steps
 
+# The gate takes a packaged Kubernetes, because building the pinned one would double its time.
 gate: bin/steps ## what every change must pass, as root; some steps only: make gate GATE='lint test-compat'
-	@exec bin/steps -reuse=$(REUSE) gate $(GATE)
+	@TWOK_KUBERNETES_RELEASE=$(or $(TWOK_KUBERNETES_RELEASE),packaged) exec bin/steps -reuse=$(REUSE) gate $(GATE)
 
 nightly: bin/steps ## the stories, the fault harness, mutants, fuzzing and cgroup v2; as root
 	@exec bin/steps -reuse=$(REUSE) nightly $(NIGHTLY)

@@ -127,10 +127,9 @@ func (o *kubeadmInstallOptions) settings() (own setting.Set) {
 // watcherSettings are those that install stores.
 func watcherSettings(c *watch.Config) setting.Set {
 	return append(lossSettings(&c.Loss),
-		setting.Parsed(&c.PreferPods, "prefer-pods", "label `SELECTOR`, such as role=primary; when a "+
-			"pair is partitioned, "+
-			"the site with the most matching pods takes over", facts.ParseSelector, strings.Clone).
-			Once("one selector"))
+		setting.Parsed(&c.PreferPods, "prefer-pods", "label `SELECTOR`, or none; when a pair is "+
+			"partitioned, the site with the most matching pods takes over",
+			facts.ParseSelector, strings.Clone).Once("one selector"))
 }
 
 func lossSettings(s *nodeloss.Settings) setting.Set {

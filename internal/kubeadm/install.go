@@ -281,7 +281,7 @@ func (in *installer) planGuard(ctx context.Context) error {
 func (in *installer) planAgent(ctx context.Context) error {
 	// Under a kubelet, and with kubeadm's corruption check, etcd's start takes many seconds.
 	defaults := map[string]string{"takeover": "live"}
-	if in.PreferPods != "" {
+	if in.followsGivenPods() {
 		defaults["return-after"] = "10s" // the leadership is to follow each switchover
 	}
 	stage := install.InPair
@@ -506,10 +506,18 @@ func (in *installer) takeLossSettings(context.Context) error {
 	return nil
 }
 
+// followsGivenPods is false for the default selector, which must not shorten the delay of --weight.
+func (in *installer) followsGivenPods() bool {
+	if given := in.InstallOptions.Watcher.Named("prefer-pods"); given != nil && given.IsSet() {
+		return in.PreferPods != "" && in.PreferPods != facts.PreferNoPods
+	}
+	return !slices.Contains([]string{"", facts.DefaultPreferPods, facts.PreferNoPods}, in.PreferPods)
+}
+
 func (in *installer) explainPreference(context.Context) error {
 	switch given := in.InstallOptions.Watcher.Named("prefer-pods"); {
 	case given == nil || !given.IsSet():
-	case in.PreferPods == "":
+	case !in.followsGivenPods():
 		in.say("The agent keeps its --return-after, which `twok service install agent` can change.")
 	case in.Node.Etcd == nil:
 		in.say("--prefer-pods has no effect without an etcd member here. " +

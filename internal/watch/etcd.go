@@ -106,10 +106,7 @@ func (s Store) Hold(ctx context.Context, why string, ttl time.Duration) (func() 
 
 // SetPreferred writes the key of this node's member.
 func (s Store) SetPreferred(ctx context.Context, preferred bool) error {
-	set := func(ctx context.Context, c *clientv3.Client, _ []Voter, isLocal bool) error {
-		if !isLocal {
-			return errors.New("--prefer-pods needs an etcd member on this node")
-		}
+	set := func(ctx context.Context, c *clientv3.Client, _ []Voter, _ bool) error {
 		list, err := c.MemberList(ctx)
 		if err != nil {
 			return err

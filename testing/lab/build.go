@@ -81,7 +81,7 @@ type Tool struct {
 	Name        string // of the program
 	Module      string // the directory in testing/tools
 	Pins        string // the required module whose version is the tool's
-	Package     string // that is built
+	Package     string // that is built; "tool" for all tools of the module, of which Name is one
 	Ldflags     string // for the linker; the version is appended
 	VersionArgs string // the arguments that make the program print its version; empty: it cannot
 }
@@ -219,15 +219,19 @@ func (t Tool) build(ctx context.Context, src, dir, tmp, version string, log io.W
 	start := time.Now()
 	fmt.Fprintf(log, "building %s %s (once; kept in %s)\n", t.Name, version, dir)
 	path := filepath.Join(tmp, t.Name)
-	args := []string{"build", "-v", "-mod=readonly", "-trimpath", "-buildvcs=false", "-o", path}
+	output := path
+	if t.Package == "tool" {
+		output = tmp
+	}
+	args := []string{"build", "-v", "-mod=readonly", "-trimpath", "-buildvcs=false", "-o", output}
 	if t.Ldflags != "" {
 		args = append(args, "-ldflags="+t.Ldflags+version)
 	}
 	cmd := goCommand(ctx, src, append(args, t.Package)...)
-	output := &progress{what: t.Name, log: log, begin: start, lastLogged: start}
-	cmd.Stderr = output
+	said := &progress{what: t.Name, log: log, begin: start, lastLogged: start}
+	cmd.Stderr = said
 	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("%s: %w\n%s", strings.Join(cmd.Args, " "), err, bytes.TrimSpace(output.other))
+		return fmt.Errorf("%s: %w\n%s", strings.Join(cmd.Args, " "), err, bytes.TrimSpace(said.other))
 	}
 	fmt.Fprintf(log, "built %s %s in %.0f s\n", t.Name, version, time.Since(start).Seconds())
 	if t.VersionArgs == "" {

@@ -1,7 +1,6 @@
 package lab
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -22,18 +21,6 @@ type prebuilt struct {
 }
 
 var (
-	kubernetes = prebuilt{
-		name: "kubernetes", version: "1.34.3", variable: "TWOK_KUBERNETES_DIR",
-		packages: []string{"kubernetes-server", "kubernetes-node", "kubernetes-client"},
-		programs: []string{
-			"kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy",
-			"kubeadm", "kubectl",
-		},
-	}
-	formerKubernetes = prebuilt{
-		name: "kubernetes", version: "1.33.4", variable: "TWOK_KUBERNETES_FORMER_DIR",
-		packages: kubernetes.packages, programs: kubernetes.programs,
-	}
 	compose = prebuilt{
 		name: "docker-compose", version: "2.40.1", variable: "TWOK_COMPOSE_DIR",
 		packages: []string{"docker-compose"}, programs: []string{"docker-compose"},
@@ -43,27 +30,6 @@ var (
 		packages: []string{"coredns"}, programs: []string{"coredns"},
 	}
 )
-
-// KubeAPIServer returns the path of kube-apiserver. The other programs of Kubernetes are in the same
-// directory: the one that TWOK_KUBERNETES_DIR names, else one in the cache that micromamba fills.
-func KubeAPIServer(ctx context.Context, log io.Writer) (string, error) {
-	return kubernetes.get(ctx, log, "kube-apiserver")
-}
-
-// Kubeadm returns the path of the kubeadm beside [KubeAPIServer].
-func Kubeadm(ctx context.Context, log io.Writer) (string, error) {
-	return kubernetes.get(ctx, log, "kubeadm")
-}
-
-// FormerKubeadm is [Kubeadm] of the minor release before, from which a test upgrades.
-func FormerKubeadm(ctx context.Context, log io.Writer) (string, error) {
-	return formerKubernetes.get(ctx, log, "kubeadm")
-}
-
-// Kubectl returns the path of the kubectl beside [KubeAPIServer].
-func Kubectl(ctx context.Context, log io.Writer) (string, error) {
-	return kubernetes.get(ctx, log, "kubectl")
-}
 
 // CoreDNS returns the path of CoreDNS: in TWOK_COREDNS_DIR, else in the cache.
 func CoreDNS(ctx context.Context, log io.Writer) (string, error) {
@@ -79,23 +45,6 @@ func Helm(ctx context.Context, log io.Writer) (string, error) {
 // Compose returns the path of Docker's plugin: in TWOK_COMPOSE_DIR, else in the cache.
 func Compose(ctx context.Context, log io.Writer) (string, error) {
 	return compose.get(ctx, log, "docker-compose")
-}
-
-// KubernetesVersion asks [KubeAPIServer] for its release ("v1.34.3") and its minor number (34).
-func KubernetesVersion(ctx context.Context, log io.Writer) (version string, minor int, err error) {
-	program, err := KubeAPIServer(ctx, log)
-	if err != nil {
-		return "", 0, err
-	}
-	out, err := command(ctx, "", program, "--version")
-	if err != nil {
-		return "", 0, err
-	}
-	version = strings.TrimPrefix(string(bytes.TrimSpace(out)), "Kubernetes ")
-	if _, err := fmt.Sscanf(version, "v1.%d.", &minor); err != nil {
-		return "", 0, fmt.Errorf("%s --version says %q: %w", program, out, err)
-	}
-	return version, minor, nil
 }
 
 // get returns the absolute path of one of the programs, and installs them if that is needed.

@@ -30,9 +30,12 @@ func TestPrebuilt(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	t.Setenv("TWOK_KUBERNETES_RELEASE", "1.2")
+	refused("", "choose 1.37, 1.36 or packaged")
+	t.Setenv("TWOK_KUBERNETES_RELEASE", "packaged")
 	refused("", "install micromamba", "set TWOK_KUBERNETES_DIR", "kubelet")
 	refused("bin", "absolute path")
-	for _, name := range kubernetes.programs[1:] {
+	for _, name := range packagedKubernetes.programs[1:] {
 		add(name)
 	}
 	refused(dir, "lacks kube-apiserver;")

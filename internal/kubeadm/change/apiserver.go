@@ -232,7 +232,7 @@ func SetTrafficDistribution(ctx context.Context, a facts.API, on bool) error {
 		value := ""
 		switch {
 		case on && service.Spec.TrafficDistribution == "":
-			value = "PreferClose"
+			value = "PreferSameZone"
 		case on, service.Meta.Annotations[distributionAnnotation] == "":
 			return nil
 		}

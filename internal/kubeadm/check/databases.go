@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -34,9 +33,18 @@ func databasesOf(s *facts.Survey) (all []workload) {
 	return all
 }
 
-// isCloudNativePG only chooses the advice.
-func isCloudNativePG(database workload) bool {
-	return strings.HasPrefix(placement.ParentOf(database.pods[0]).APIVersion, "postgresql.cnpg.io/")
+const cloudNativePGPage = "docs/cloudnative-pg.md"
+
+// losesCommits finds the Clusters that a partition of a few seconds fails over to a replica which
+// lacks their last commits. Without the label, Kubernetes would have waited.
+func losesCommits(s *facts.Survey) (all []workload) {
+	return slices.DeleteFunc(databasesOf(s), func(database workload) bool {
+		isHurried := func(p *corev1.Pod) bool {
+			return facts.IsCloudNativePG(p) && s.Catalog.TreatmentOf(p).Immediate &&
+				!slices.Contains(s.Synchronous, placement.ParentOf(p).UID)
+		}
+		return !slices.ContainsFunc(database.pods, isHurried)
+	})
 }
 
 // weakPoint says how one loss would stop all of some pods, or nothing.
@@ -73,14 +81,24 @@ func evaluateDatabases(f *facts.Facts) check.Result {
 	if f.Survey == nil {
 		return withoutSurvey(f)
 	}
+	switch hurried := facts.ListNames(namesOf(losesCommits(f.Survey))); {
+	case hurried == "":
+	case f.Survey.ReplicationErr != nil:
+		return failed("the replication of "+hurried+" cannot be read: "+
+			ui.OneLine(f.Survey.ReplicationErr.Error()), "let this user list clusters.postgresql.cnpg.io")
+	default:
+		return failed("a short partition would lose commits of these databases, which replicate "+
+			"asynchronously and have the label "+placement.PolicyLabel+"=immediate: "+hurried,
+			"set spec.postgresql.synchronous, or remove the label: "+cloudNativePGPage)
+	}
 	var stuck, unknown, sound []string
 	page := statePage
 	for _, database := range databasesOf(f.Survey) {
 		switch why, hasOperator := whyNoFailover(f, database.pods[0]); {
 		case why != "":
 			stuck = append(stuck, database.name+" ("+why+")")
-			if isCloudNativePG(database) {
-				page = "docs/cloudnative-pg.md"
+			if facts.IsCloudNativePG(database.pods[0]) {
+				page = cloudNativePGPage
 			}
 		case hasOperator:
 			sound = append(sound, database.name)
@@ -107,12 +125,8 @@ func evaluatePreferredSite(f *facts.Facts) check.Result {
 		return withoutSurvey(f)
 	case f.Voters != 2 || f.MemberIsOut:
 		return passed("this node does not run a member of a whole pair")
-	case f.PreferPods == "" && slices.ContainsFunc(databasesOf(f.Survey), isCloudNativePG):
-		return warned("the site of a database's primary may be on the losing side of a partition",
-			facts.InstallCommand+
-				" --prefer-pods cnpg.io/instanceRole=primary, on both control-plane nodes")
-	case f.PreferPods == "":
-		return passed("--prefer-pods is not set")
+	case f.Node.Etcd == nil || f.PreferPods == facts.PreferNoPods:
+		return passed("no pods choose the site that wins a partition")
 	}
 	pods := facts.Selected(f.Survey.Pods, f.PreferPods)
 	site := facts.PreferredSite(pods, f.Cluster.Objects)
@@ -125,6 +139,8 @@ func evaluatePreferredSite(f *facts.Facts) check.Result {
 		}
 	}
 	switch {
+	case len(pods) == 0 && f.PreferPods == facts.DefaultPreferPods:
+		return passed("no pods choose the site that wins a partition")
 	case len(pods) == 0:
 		return warned("no ready pod matches --prefer-pods "+ui.Printable(f.PreferPods),
 			"compare it with kubectl get pods -A --show-labels")

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -44,8 +45,10 @@ func TestDatabases(t *testing.T) {
 	cloudNativePG := func(f *facts.Facts) {
 		f.Survey.Pods[0].OwnerReferences[0].APIVersion = "postgresql.cnpg.io/v1"
 		f.Survey.Pods[0].Labels["app.kubernetes.io/managed-by"] = "pg"
-		f.PreferPods = ""
+		f.Survey.Pods[0].Labels["cnpg.io/instanceRole"] = "primary"
+		f.PreferPods = facts.DefaultPreferPods
 	}
+	hurried := func(f *facts.Facts) { cloudNativePG(f); immediate(f) }
 	longhorn := func(f *facts.Facts) {
 		f.Survey.Catalog.Volumes["disk"].Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: "driver.longhorn.io"}
 		immediate(f)
@@ -81,7 +84,18 @@ func TestDatabases(t *testing.T) {
 		{"preferred-site", "a", check.Warning, "partition: ns/db0, ns/db1", func(f *facts.Facts) { f.Survey.Pods[1].Labels["role"] = "primary" }},
 		{"preferred-site", "a", check.Warning, "partition: ns/db1 move", func(f *facts.Facts) { f.PreferPods = "pod-template-hash" }},
 		{"preferred-site", "a", check.Warning, "no ready pod", func(f *facts.Facts) { f.Survey.Pods[0].Status.Conditions = nil }},
-		{"preferred-site", "a", check.Warning, "--prefer-pods cnpg.io/", cloudNativePG},
+		{"preferred-site", "a", check.OK, "the site of a has", cloudNativePG},
+		{"preferred-site", "a", check.OK, "no pods choose", func(f *facts.Facts) { f.PreferPods = facts.DefaultPreferPods }},
+		{"preferred-site", "a", check.OK, "no pods choose", func(f *facts.Facts) { f.PreferPods = facts.PreferNoPods }},
+		{"databases", "a b", check.Refused, "immediate: Cluster ns/db set spec.postgresql.synchronous", hurried},
+		{"databases", "a b", check.Refused, "cannot be read: forbidden", func(f *facts.Facts) {
+			hurried(f)
+			f.Survey.ReplicationErr = errors.New("forbidden")
+		}},
+		{"databases", "a b", check.OK, "more than one node", func(f *facts.Facts) {
+			hurried(f)
+			f.Survey.Synchronous = append(f.Survey.Synchronous, placement.ParentOf(f.Survey.Pods[0]).UID)
+		}},
 	} {
 		f := withDatabase(c.operator)
 		c.change(f)

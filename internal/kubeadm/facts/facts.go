@@ -45,7 +45,7 @@ type Facts struct {
 	Loss       nodeloss.Settings // those of the installed watcher
 	LossErr    error             // why they cannot be read, or a command cannot be started
 	Tamperable []string          // paths through which a user other than root can change a command
-	PreferPods string            // its label selector, or empty
+	PreferPods string            // its label selector, or PreferNoPods
 	Steering   *check.Result     // as the watcher has tried it; nil: it does not say
 
 	// On a control-plane node:

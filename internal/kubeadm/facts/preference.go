@@ -10,7 +10,15 @@ import (
 	"twok/internal/kube"
 )
 
-// ParseSelector returns a label selector in its usual form. An empty one selects no pod.
+const (
+	// DefaultPreferPods selects the primaries of CloudNativePG. With its default replication, one
+	// that loses a partition also loses commits.
+	DefaultPreferPods = "cnpg.io/instanceRole=primary"
+	// PreferNoPods is the value of --prefer-pods that selects nothing.
+	PreferNoPods = "none"
+)
+
+// ParseSelector returns a label selector in its usual form.
 func ParseSelector(text string) (string, error) {
 	selector, err := labels.Parse(text)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"twok/internal/kube"
 	"twok/internal/nodeloss"
@@ -19,6 +20,9 @@ type Survey struct {
 	Slices    []*discoveryv1.EndpointSlice
 	Catalog   *placement.Catalog
 	Overrides []Override
+	// Synchronous has the Clusters of CloudNativePG that replicate so, unless ReplicationErr is set.
+	Synchronous    []types.UID
+	ReplicationErr error
 	// Rejected has, by pod, why its stand-in has not passed a dry run.
 	Rejected map[string]error
 }
@@ -39,6 +43,7 @@ func ReadSurvey(ctx context.Context, a API) (s *Survey, err error) {
 	if err != nil {
 		return nil, err
 	}
+	s.Synchronous, s.ReplicationErr = readSynchronous(ctx, a, s.Pods)
 	return s, nil
 }
 

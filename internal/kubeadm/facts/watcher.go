@@ -29,7 +29,7 @@ func readWatcherSettings() (s nodeloss.Settings, preferPods string, err error) {
 	if read("evict-after") == "never" {
 		s.EvictAfter = nodeloss.Never
 	}
-	preferPods = read("prefer-pods")
+	preferPods = cmp.Or(read("prefer-pods"), DefaultPreferPods)
 	return s, preferPods, errors.Join(err, s.CheckCommands())
 }
 

@@ -12,11 +12,12 @@ import (
 	"twok/internal/kubeadm/facts"
 )
 
-// keepPreference tells the agents whether this node's site has the pods of --prefer-pods. Without
-// that setting it writes nothing, and an earlier key expires.
+// keepPreference tells the agents whether this node's site has the pods of --prefer-pods. While
+// no site is preferred it leaves etcd alone, and an earlier key expires.
 func (w *Watcher) keepPreference(ctx context.Context, a facts.API, f *facts.Facts) error {
 	selector := w.cfg.Load().PreferPods
-	if selector == "" || f.Voters != 2 || f.MemberIsOut {
+	isOff := selector == "" || selector == facts.PreferNoPods
+	if isOff || f.Node.Etcd == nil || f.Voters != 2 || f.MemberIsOut {
 		return nil
 	}
 	pods, err := kube.List[*corev1.Pod](ctx, a.Client,
@@ -28,6 +29,8 @@ func (w *Watcher) keepPreference(ctx context.Context, a facts.API, f *facts.Fact
 	if site != w.preferredSite {
 		w.log.Info("the preferred site has changed", zap.String("site", site))
 		w.preferredSite = site
+	} else if site == "" {
+		return nil
 	}
 	return clusterEtcd.SetPreferred(ctx, site == f.Node.Name)
 }

@@ -34,7 +34,7 @@ const intervalPerNode = 100 * time.Millisecond
 type Config struct {
 	Interval time.Duration
 	Loss     nodeloss.Settings
-	// PreferPods selects the pods whose site is to win a partition. It may be empty.
+	// PreferPods selects the pods whose site is to win a partition.
 	PreferPods string
 	// NotifyURLFile has the webhook for lost nodes. It may be empty.
 	NotifyURLFile string
@@ -42,7 +42,8 @@ type Config struct {
 
 // Defaults returns its defaults.
 func Defaults() Config {
-	return Config{Interval: 5 * time.Second, Loss: nodeloss.Defaults()}
+	return Config{Interval: 5 * time.Second, Loss: nodeloss.Defaults(),
+		PreferPods: facts.DefaultPreferPods}
 }
 
 // Watcher is `twok kubeadm watch`. It repeats the checks, for alerts and for the other nodes, and

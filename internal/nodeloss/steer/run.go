@@ -43,7 +43,6 @@ type steerer struct {
 	rules     rules
 	hook      hook
 	datapath  datapath
-	hasHooked bool
 	diedAt    time.Time
 	mustRetry bool           // not all connections were ended
 	steered   netip.AddrPort // where new connections are known to go
@@ -148,7 +147,7 @@ func (s *steerer) act(f fault) error {
 	}
 	rulesErr := s.rules.set(f.service, f.to)
 	t, readErr := &traffic{}, error(nil)
-	if s.isBusy(f.plan) && (f.isNew || !s.datapath.isOnlyNetfilter()) {
+	if s.isBusy(f.plan) && (f.isNew || s.datapath.mayReachDead()) {
 		t, readErr = s.readTraffic(f.isNew)
 		defer t.close()
 	}
@@ -172,14 +171,11 @@ func (s *steerer) setHook(f fault, t *traffic) (isHooked bool, err error) {
 		networks = t.toHook(s.datapath)
 	}
 	err = s.hook.set(s.Host, f.service, f.to, networks)
-	isHooked = len(networks) > 0 && err == nil
-	s.hasHooked = s.hasHooked || isHooked
-	return isHooked, err
+	return len(networks) > 0 && err == nil, err
 }
 
 func (s *steerer) endConnections(f fault, t *traffic) error {
 	f.datapath = s.datapath
-	f.hasHooked = s.hasHooked
 	count, err := t.end(t.toDeadServers(f))
 	if count > 0 {
 		s.Done("end-connections",

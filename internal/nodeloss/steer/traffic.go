@@ -97,6 +97,10 @@ type datapath struct {
 
 func (d datapath) isOnlyNetfilter() bool { return d.netfilter && !d.bypassed }
 
+// mayReachDead says that a new connection can pass the rules. The proxy of a mesh chooses an
+// endpoint itself, and connects to its address.
+func (d datapath) mayReachDead() bool { return !d.isOnlyNetfilter() || len(d.meshed) > 0 }
+
 func (t *traffic) datapathAfter(d datapath, service netip.AddrPort,
 	servers []netip.AddrPort) datapath {
 	isTranslated := func(c connection) bool {
@@ -151,8 +155,6 @@ type fault struct {
 	servers []netip.AddrPort // all to which the Service may have led
 	// isNew says that a server has died since the last round. Afterwards only what is stuck ends.
 	isNew bool
-	// hasHooked says that the program has ever run, and so pods may have direct connections.
-	hasHooked bool
 }
 
 func (f fault) isDead(server netip.AddrPort) bool { return slices.Contains(f.dead, server.Addr()) }
@@ -167,7 +169,7 @@ func (t *traffic) toDeadServers(f fault) map[connection]bool {
 		}
 	}
 	host := slices.IndexFunc(t.networks, func(n *network) bool { return n.isHost })
-	if f.isOnlyNetfilter() && !f.hasHooked || host < 0 {
+	if host < 0 {
 		return found
 	}
 	accepted := t.networks[host].farEnds()

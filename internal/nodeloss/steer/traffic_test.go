@@ -38,17 +38,16 @@ func TestWhatIsAMesh(t *testing.T) {
 // The node is 1, the dead server 2, the pod 5 and the Service 9.
 func TestIdleConnectionsThatEnd(t *testing.T) {
 	for name, c := range map[string]struct {
-		pod, host                     string
-		noFlows, netfilter, hasHooked bool
-		ends                          bool
+		pod, host          string
+		noFlows, netfilter bool
+		ends               bool
 	}{
-		"not accepted here":        {pod: "5:1>9:443", ends: true},
-		"accepted here":            {pod: "5:1>9:443", host: "1:6443>5:1"},
-		"conntrack is not read":    {pod: "5:1>9:443", noFlows: true},
-		"another port":             {pod: "5:1>2:22"},
-		"of the host":              {host: "1:1>2:6443"},
-		"direct, with kube-proxy":  {pod: "5:1>2:6443", netfilter: true},
-		"rewritten by the program": {pod: "5:1>2:6443", netfilter: true, hasHooked: true, ends: true},
+		"not accepted here":       {pod: "5:1>9:443", ends: true},
+		"accepted here":           {pod: "5:1>9:443", host: "1:6443>5:1"},
+		"conntrack is not read":   {pod: "5:1>9:443", noFlows: true},
+		"another port":            {pod: "5:1>2:22"},
+		"of the host":             {host: "1:1>2:6443"},
+		"direct, with kube-proxy": {pod: "5:1>2:6443", netfilter: true, ends: true},
 	} {
 		own, dead, host := endAt("1:6443"), endAt("2:6443"), networkOf(c.host)
 		host.isHost = true
@@ -58,7 +57,7 @@ func TestIdleConnectionsThatEnd(t *testing.T) {
 		}
 		got := all.toDeadServers(fault{plan: plan{dead: []netip.Addr{dead.Addr()}}, isNew: true,
 			service: endAt("9:443"), servers: []netip.AddrPort{own, dead},
-			datapath: datapath{netfilter: c.netfilter}, hasHooked: c.hasHooked})
+			datapath: datapath{netfilter: c.netfilter}})
 		if (len(got) > 0) != c.ends {
 			t.Errorf("%s: %v", name, got)
 		}

@@ -126,6 +126,7 @@ func TestPair(t *testing.T) {
 				did := n.steer(n.host())
 				n.kill()
 				n.awaitAbort(dead)
+				n.awaitAbort(direct)
 				n.connect("pod", n.service, "node")
 				n.connect("pod", netip.AddrPortFrom(netip.AddrFrom16(n.service.Addr().As16()), 443), "node")
 				if form != kubeProxy {
@@ -138,9 +139,6 @@ func TestPair(t *testing.T) {
 				lab.Until(t, "the steering ends", func() bool { return did("end-steering") })
 				n.through("dead")
 				n.expect(living, "node")
-				if form == kubeProxy {
-					n.expect(direct, "dead")
-				}
 			})
 		}
 	}
@@ -195,6 +193,24 @@ func TestWorkerWithAMesh(t *testing.T) {
 	n.expect(living, "far")
 	n.expect(meshed, "meshed")
 	n.connect("meshed", n.service, "meshed")
+}
+
+// Istio's proxy connects to an endpoint of the Service, past the rules of kube-proxy, and does so
+// again until its control plane withdraws that endpoint.
+func TestMeshBesideKubeProxy(t *testing.T) {
+	n := newNode(t, kubeProxy, false, "far", "dead")
+	n.addMesh()
+	n.through("far")
+	application := n.connect("meshed", n.service, "meshed")
+	living, dead := n.connect("meshed", n.address("far"), "far"), n.connect("meshed", n.address("dead"), "dead")
+	n.steer(n.host())
+	n.kill()
+	n.awaitAbort(dead)
+	if _, err := n.dial("meshed", n.address("dead"), lab.WaitTimeout); !errors.Is(err, unix.ECONNABORTED) {
+		t.Errorf("a new connection to the dead server: %v", err)
+	}
+	n.expect(living, "far")
+	n.expect(application, "meshed")
 }
 
 // This is also the control: nftables alone steers nothing here.

@@ -320,6 +320,23 @@ func BenchmarkLostNode(b *testing.B) {
 		}
 		report(b, all)
 	})
+	b.Run("twok-unlabelled", func(b *testing.B) {
+		c := newPair(b, currentRelease, false, false)
+		c.prepare()
+		c.startApplications(c.a)
+		c.protectApplications()
+		c.kubectl("label namespace probe twok/failover-")
+		var all []outage
+		for b.Loop() {
+			c.prepareLoss(c.a, c.a, c.b)
+			all = append(all, c.measure(c.b, 10*time.Minute, func() { c.lose(c.a) }, "dns", "spread", "single"))
+			b.Log(all[len(all)-1])
+			c.heal()
+			c.a.PowerOn()
+			c.isTidyAgain("after the boot")
+		}
+		report(b, all)
+	})
 	// The other way to help pods that are connected to a dead node, in place of ending the connections.
 	b.Run("published-proxy-port", func(b *testing.B) {
 		c := newPair(b, currentRelease, false, false)

@@ -105,7 +105,7 @@ func (c *cluster) initPair(configuration string) {
 func (c *cluster) initFirst(configuration string) {
 	c.step("kubeadm init")
 	c.a.Put("/root/kubeadm.yaml", []byte(configuration), 0o600)
-	c.a.Run("kubeadm init --config kubeadm.yaml")
+	c.a.Run("kubeadm init --config kubeadm.yaml" + allowCgroupV1())
 	c.joined(c.a, true)
 	if c.form != "" {
 		c.applyTranslator(c.net.Host("a"), "6443")
@@ -199,6 +199,14 @@ func cgroupDriver() string {
 		return "systemd"
 	}
 	return "cgroupfs"
+}
+
+// allowCgroupV1 is the flag without which kubeadm refuses such a machine.
+func allowCgroupV1() string {
+	if lab.HasCgroupV2() {
+		return ""
+	}
+	return " --ignore-preflight-errors SystemVerification"
 }
 
 func (c *cluster) version(version string) string {
@@ -344,7 +352,7 @@ func (c *cluster) join(m *lab.Machine, controlPlane bool) {
 		key := lastLine(c.a.Run("kubeadm init phase upload-certs --upload-certs --config kubeadm.yaml"))
 		command += " --control-plane --certificate-key " + key + " --apiserver-advertise-address " + c.net.Host(m.Name)
 	}
-	m.Run(command)
+	m.Run(command + allowCgroupV1())
 	c.joined(m, controlPlane)
 }
 

@@ -26,7 +26,7 @@ func (c *cluster) upgrade() {
 		}
 		c.getPrograms(m, currentRelease)
 		since := time.Now()
-		m.Says(command, 0)
+		m.Says(command+allowCgroupV1(), 0)
 		m.Run("systemctl restart kubelet")
 		c.Logf("FIGURE %s took %v; longest gap of the worker's pod: %v", command,
 			time.Since(since).Round(time.Second), longestGap(c.acks(c.w, "probe"), since))
@@ -34,7 +34,7 @@ func (c *cluster) upgrade() {
 	}
 	c.kubectl("rollout status -n kube-system daemonset/kube-proxy")
 	c.recovers("after the upgrade") // kubeadm has written the ConfigMap kube-proxy anew
-	c.b.Says("twok status; grep reconciler /etc/kubernetes/manifests/kube-apiserver.yaml", 0, " 3.6.")
+	c.b.Says("twok status; grep reconciler /etc/kubernetes/manifests/kube-apiserver.yaml", 0, " 3.7.")
 	c.b.Says("journalctl -o cat -u twok-kubeadm", 0, "restarted kube-proxy")
 }
 

@@ -99,8 +99,7 @@ func (c *databaseCluster) start() {
 	c.awaitDatabases()
 	c.apply(committersManifest)
 	if !c.stock {
-		c.a.Says("twok kubeadm check", 0, "Cluster default/db (its operator, Deployment cnpg-system/cnpg-controller-manager, is only on",
-			"--prefer-pods cnpg.io/instanceRole=primary")
+		c.a.Says("twok kubeadm check", 0, "Cluster default/db (its operator, Deployment cnpg-system/cnpg-controller-manager, is only on")
 	}
 }
 

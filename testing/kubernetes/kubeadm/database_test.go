@@ -61,6 +61,10 @@ func BenchmarkDatabase(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			c := &databaseCluster{cluster: newPair(b, currentRelease, false, false), stock: name == "stock"}
 			c.start()
+			if !c.stock {
+				c.playShortCuts(selected)
+				c.setWatchers("--prefer-pods none") // these plays say which site wins
+			}
 			c.playAll("defaults", selected, b.ReportMetric)
 			c.followPage()
 			c.playAll("page", selected, b.ReportMetric)

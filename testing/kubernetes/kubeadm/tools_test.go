@@ -76,8 +76,8 @@ func buildShared(ctx context.Context) error {
 			return err
 		}
 	}
-	return errors.Join(buildRelease(ctx, filepath.Join(dir, formerRelease), former, "3.5", probe, nft),
-		buildRelease(ctx, filepath.Join(dir, currentRelease), current, "3.6", probe, nft))
+	return errors.Join(buildRelease(ctx, filepath.Join(dir, formerRelease), former, "3.6", probe, nft),
+		buildRelease(ctx, filepath.Join(dir, currentRelease), current, "3.7", probe, nft))
 }
 
 // buildRelease writes the images that a kubeadm asks for, with the pinned etcd of its line.
@@ -96,7 +96,7 @@ func buildRelease(ctx context.Context, dir, kubeadm, etcdLine, probe string, nft
 		return err
 	}
 	etcdctl, ctlErr := lab.Etcdctl(ctx, "3.7", os.Stderr)
-	etcdutl, utlErr := lab.Etcdutl(ctx, "3.6", os.Stderr)
+	etcdutl, utlErr := lab.Etcdutl(ctx, etcdLine, os.Stderr)
 	if err := errors.Join(ctlErr, utlErr); err != nil {
 		return err
 	}
@@ -168,19 +168,15 @@ func withLibraries(ctx context.Context, program string) (map[string]string, erro
 
 // librariesOf finds those of a program among the packages that are unpacked in root, or on this machine.
 func librariesOf(ctx context.Context, root, file string) (map[string]string, error) {
+	loader, err := lab.Loader(file)
+	if loader == "" || err != nil { // ldd fails on a static program
+		return map[string]string{}, err
+	}
 	out, err := command(ctx, "sh", "-ec",
 		`LD_LIBRARY_PATH=$(echo "$0"/usr/lib/*-linux-* "$0"/lib/*-linux-* | tr ' ' :) ldd "$1"`, root, file)
-	files := map[string]string{}
+	files := map[string]string{loader: loader}
 	for _, m := range libraryLine.FindAllStringSubmatch(out, -1) {
 		files["/usr/lib/"+path.Base(m[1])] = m[2]
-	}
-	if err != nil {
-		return nil, err
-	}
-	// The programs of conda-forge need the loader, although they use no library.
-	loader, err := lab.Loader(file)
-	if loader != "" {
-		files[loader] = loader
 	}
 	return files, err
 }

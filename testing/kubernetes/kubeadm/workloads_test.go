@@ -136,14 +136,19 @@ func (c *cluster) prepareLoss(victim, host, survivor *lab.Machine) {
 		defer survivor.Run("rm /var/log/preferred-backend; sleep 1") // until the translator's next read
 		survivor.Run("printf " + c.net.Host(victim.Name) + " >/var/log/preferred-backend; sleep 1")
 	} else if !c.apiByZone {
-		defer survivor.Run("nft delete table inet test")
-		survivor.Run(fmt.Sprintf(`nft -f - <<END
+		defer c.onlyAPIServerOf(victim, survivor)()
+	}
+	c.startClients(survivor)
+}
+
+// onlyAPIServerOf resets the new connections of a node's pods to any other apiserver.
+func (c *cluster) onlyAPIServerOf(server, node *lab.Machine) (undo func()) {
+	node.Run(fmt.Sprintf(`nft -f - <<END
 table inet test {
 	chain prerouting { type filter hook prerouting priority 0; iifname "veth*" ct status dnat tcp dport { 6443, 7445 } ip daddr != %s ct state new reject with tcp reset; }
 }
-END`, c.net.Host(victim.Name)))
-	}
-	c.startClients(survivor)
+END`, c.net.Host(server.Name)))
+	return func() { node.Run("nft delete table inet test") }
 }
 
 func (c *cluster) startClients(on *lab.Machine) {

@@ -7,7 +7,7 @@
 //	go run ./testing/tools/build lighttpd          (Debian packages)
 //	go run ./testing/tools/build nginx             (Debian packages)
 //	go run ./testing/tools/build prometheus        (Debian packages; promtool, too)
-//	go run ./testing/tools/build kube-apiserver    (conda-forge or TWOK_KUBERNETES_DIR; the rest of Kubernetes is beside it)
+//	go run ./testing/tools/build kube-apiserver    (TWOK_KUBERNETES_RELEASE or TWOK_KUBERNETES_DIR; the rest of Kubernetes is beside it)
 //	go run ./testing/tools/build kubeadm
 //	go run ./testing/tools/build kubectl
 //	go run ./testing/tools/build coredns           (conda-forge or TWOK_COREDNS_DIR)
