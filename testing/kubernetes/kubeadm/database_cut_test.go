@@ -22,6 +22,7 @@ func (c *databaseCluster) setWatchers(flags string) {
 // playShortCuts is the worst case of asynchronous replication: the primaries are at b, and the only
 // operator and etcd's leader at a, unless twok moves the leader. It fails if the defaults lose a commit.
 func (c *databaseCluster) playShortCuts(selected *regexp.Regexp) {
+	c.installTools(c.a)
 	for _, m := range c.controlPlane { // or each trial would wait five minutes for the leader
 		m.Run("twok service install agent --return-after 10s")
 	}
