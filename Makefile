@@ -272,7 +272,7 @@ GROW_TEST = TWOK_DIST=$(CURDIR)/bin/dist go test -count=1 -timeout 60m -v ./test
 .PHONY: test-grow test-grow-full
 
 test-grow: bin/dist ## gate: from no etcd to a protected pair, by the manual's commands; as root
-	@$(GROW_TEST) -run FromNothing
+	@$(GROW_TEST) -run 'FromNothing|Readme'
 
 test-grow-full: bin/dist ## twok pair on each etcd line with 300,000 keys, interrupted, and back; as root
 	@$(GROW_TEST)

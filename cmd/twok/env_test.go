@@ -31,7 +31,7 @@ func commands(cs []*cli.Command, f func(c *cli.Command)) {
 func TestEveryFlagHasItsVariable(t *testing.T) {
 	typed := strings.Fields("check yes accept-data-loss override-live-survivor record-lost acknowledge rebind dry-run " +
 		"for reason man print skip-check purge remove at-shutdown join no-endpoints earlier may-stop " +
-		"control-plane-endpoint cert-san keep-old health-address replay-leased show-values join-token-for")
+		"control-plane-endpoint cert-san keep-old health-address replay-leased show-values join-token-for invitation")
 	n := 0
 	commands(app().Commands, func(c *cli.Command) {
 		for _, f := range c.Flags {
@@ -48,7 +48,8 @@ func TestEveryFlagHasItsVariable(t *testing.T) {
 			// TWOK_ENDPOINTS has the URLs of etcd, and TWOK_MODE is the agent's.
 			taken := c.Name == "install" && (name == "endpoints" || name == "mode")
 			opensEtcd := name == "insecure" && (c.Name == "init" || c.Name == "join")
-			if slices.Contains(typed, name) || opensEtcd || taken || c.Name == demoName {
+			issues := c.Name == "certificate" && name != "json"
+			if slices.Contains(typed, name) || opensEtcd || issues || taken || c.Name == demoName {
 				want = nil
 			}
 			if !slices.Equal(s.Variables, want) {

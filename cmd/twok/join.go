@@ -8,51 +8,65 @@ import (
 
 	"twok/internal/daemon/setting"
 	"twok/internal/install"
+	"twok/internal/install/grow"
 	"twok/internal/textfile"
 	"twok/internal/ui"
 )
 
-// joinOptions say where the arbiter's join token comes from.
-type joinOptions struct {
+// secretOptions say where a secret comes from that a person pastes.
+type secretOptions struct {
 	ask  bool
 	file string
 }
 
-func (o *joinOptions) settings() setting.Set {
+func (o *secretOptions) flags(flag, what string) setting.Set {
 	return setting.Set{
-		setting.Bool(&o.ask, "join",
-			"prompt for the arbiter's join token, or read it from standard input").Typed(),
-		setting.Text(&o.file, "join-file", "`FILE` with the arbiter's join token"),
+		setting.Bool(&o.ask, flag, "prompt for "+what+", or read it from standard input").Typed(),
+		setting.Text(&o.file, flag+"-file", "`FILE` with "+what),
 	}
 }
 
-// source is nil if no token is to be used.
-func (o *joinOptions) source(c *cli.Context) func(context.Context) (string, error) {
-	switch {
-	case install.HasJoinToken(o.file): // from its variable
-		return func(context.Context) (string, error) { return "", refuseJoinToken([]string{o.file}) }
+// source is nil if the secret is not to be used.
+func (o *secretOptions) source(c *cli.Context, flag, name string, isWhole func(string) bool,
+) func(context.Context) (string, error) {
+	switch refusal := refuseSecrets([]string{o.file}); {
+	case refusal != nil: // from its variable
+		return func(context.Context) (string, error) { return "", refusal }
 	case o.file != "" && o.file != "-":
 		return func(context.Context) (string, error) {
 			text, err := textfile.Read(o.file)
 			if err != nil {
-				return "", ui.UsageError("--join-file: %w", err)
+				return "", ui.UsageError("--%s-file: %w", flag, err)
 			}
 			return text, nil
 		}
 	case o.ask || o.file == "-":
 		return func(ctx context.Context) (string, error) {
-			return ui.AskSecret(ctx, c.App.Reader, c.App.ErrWriter, "join token",
-				install.IsWholeJoinToken)
+			return ui.AskSecret(ctx, c.App.Reader, c.App.ErrWriter, name, isWhole)
 		}
 	}
 	return nil
 }
 
-// refuseJoinToken comes before all parsing, because an error about an argument would repeat it.
-func refuseJoinToken(args []string) error {
-	if !slices.ContainsFunc(args, install.HasJoinToken) {
-		return nil
+// joinOptions are those of the arbiter's join token.
+type joinOptions struct{ secretOptions }
+
+func (o *joinOptions) settings() setting.Set { return o.flags("join", "the arbiter's join token") }
+
+func (o *joinOptions) source(c *cli.Context) func(context.Context) (string, error) {
+	return o.secretOptions.source(c, "join", "join token", install.IsWholeJoinToken)
+}
+
+// refuseSecrets comes before all parsing, because an error about an argument would repeat it.
+func refuseSecrets(args []string) error {
+	const text = "%s is a secret, and must not be in a flag or variable"
+	switch {
+	case slices.ContainsFunc(args, install.HasJoinToken):
+		return ui.Hint(ui.UsageError(text, "a join token"),
+			"pass --join without a value and paste the token at the prompt, or use --join-file")
+	case slices.ContainsFunc(args, grow.HasInvitation):
+		return ui.Hint(ui.UsageError(text, "an invitation"),
+			"pass --invitation without a value and paste it at the prompt, or use --invitation-file")
 	}
-	return ui.Hint(ui.UsageError("a join token is a secret, and must not be in a flag or variable"),
-		"pass --join without a value and paste the token at the prompt, or use --join-file")
+	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/urfave/cli/v2"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"twok/internal/daemon/setting"
 	etcdapi "twok/internal/etcd/api"
@@ -246,7 +247,8 @@ func (o *lostWritesOptions) compare(ctx context.Context, c *cli.Context,
 	if err != nil {
 		return err
 	}
-	survivor, err := dialer.Client(urls...)
+	survivor, err := dialer.Reach(ctx, urls,
+		func(st *pb.StatusResponse) bool { return st.Leader != 0 && !st.IsLearner })
 	if err != nil {
 		return err
 	}

@@ -29,7 +29,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	a.Writer = stdout
 	a.ErrWriter = stderr
 	report := ui.Reporter()
-	if err := refuseJoinToken(args); err != nil {
+	if err := refuseSecrets(args); err != nil {
 		return report(stderr, err)
 	}
 	args, err := flagsFirst(a, args)

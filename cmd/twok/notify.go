@@ -23,17 +23,18 @@ func notifyCommand() *cli.Command {
 
 func notifyTestCommand() *cli.Command {
 	return newCommand(&notifyTestOptions{}, &cli.Command{
-		Name: "test", Usage: "send a test message to the notification URL",
+		Name: "test", Usage: "send a test message to the notification URL, and call the heartbeat URL",
 		Description: `   twok notify test
    twok notify test --notify-url-file webhook.txt
 
 Sends a message, without retries. By default, it tries the URL and the proxy of the installed
-agent and those of the installed watcher, once if they are equal. It never calls the heartbeat
-URL, because that would report the pair as protected.
+agent and those of the installed watcher, once if they are equal. It also calls the heartbeat URL
+once, even if the pair is not protected. Read the first line of each response, which the command
+shows: some services refuse a message with the status 200.
 
 Exit codes:
-0   each server accepted the message
-1   the message was not accepted, or any other error
+0   each server responded with a status of success
+1   one did not, or any other error
 2   usage error`,
 	})
 }
@@ -44,15 +45,18 @@ func notifyURLSetting(p *string) *setting.Setting {
 
 type notifyTestOptions struct {
 	pairOptions
-	file string
+	file, heartbeatFile string
 }
 
 func (o *notifyTestOptions) settings() setting.Set {
 	return setting.Set{
 		notifyURLSetting(&o.file).Default("the installed one"),
+		notify.FileSetting(&o.heartbeatFile, notify.HeartbeatFlag, "`FILE` with a heartbeat URL").
+			Default("the installed one"),
 		configDirSetting(&o.configDir),
 		o.settingsFileSetting(),
-		setting.Bool(&o.json, "json", "print the message as one JSON object {text, event, time, host}"),
+		setting.Bool(&o.json, "json", "print one JSON object {text, event, severity, time, host, "+
+			"responses}"),
 	}
 }
 
@@ -65,8 +69,11 @@ func (o *notifyTestOptions) complete(c *cli.Context, settings setting.Set) error
 }
 
 func (o *notifyTestOptions) run(c *cli.Context) (err error) {
-	hooks := []install.NamedHook{{Hook: notify.NewHook(o.file, os.Getenv), Owner: o.file}}
-	if o.file == "" {
+	hooks := slices.DeleteFunc([]install.NamedHook{
+		{Hook: notify.NewHook(o.file, os.Getenv), Owner: o.file},
+		{Hook: notify.NewHook(o.heartbeatFile, os.Getenv), Owner: o.heartbeatFile, IsHeartbeat: true},
+	}, func(h install.NamedHook) bool { return h.File == "" })
+	if len(hooks) == 0 {
 		hooks, err = install.NotifyHooks(o.settingsFile)
 	}
 	switch {
@@ -76,32 +83,47 @@ func (o *notifyTestOptions) run(c *cli.Context) (err error) {
 		return ui.Hint(ui.UsageError("no notification URL is installed"),
 			"pass --"+notify.URLFlag+" to this command, or to the installer")
 	}
-	m := notify.Message{Event: notify.Test, Text: "This is a test message."}.Stamped()
+	m := notify.Message{Event: notify.Test, Severity: notify.Test.Severity(),
+		Text: "This is a test message."}.Stamped()
+	responses := []string{}
 	for _, hook := range hooks {
-		err = errors.Join(err, o.try(c, hook, m))
+		if hook.File == "" {
+			fmt.Fprintf(c.App.ErrWriter, "No URL is installed for %s, so it sends no message.\n", hook.Owner)
+			continue
+		}
+		response, tryErr := o.try(c, hook, m)
+		responses, err = append(responses, response), errors.Join(err, tryErr)
 	}
 	if err != nil {
-		return ui.Hint(err, "see docs/tasks/notifications.md#what-can-go-wrong")
+		return ui.Hint(err, "see "+notify.Page+"#what-can-go-wrong")
 	}
 	if o.json {
-		return ui.PrintJSON(c.App.Writer, m)
+		return ui.PrintJSON(c.App.Writer, struct {
+			notify.Message
+			Responses []string `json:"responses"`
+		}{m, responses})
 	}
 	return nil
 }
 
-func (o *notifyTestOptions) try(c *cli.Context, hook install.NamedHook, m notify.Message) error {
-	if hook.File == "" {
-		_, err := fmt.Fprintf(c.App.ErrWriter, "No URL is installed for %s, so it sends nothing.\n",
-			hook.Owner)
-		return err
+func (o *notifyTestOptions) try(c *cli.Context, hook install.NamedHook, m notify.Message,
+) (response string, err error) {
+	what, sent := "webhook of "+hook.Owner, fmt.Sprintf("message %q", m.Text)
+	if hook.IsHeartbeat {
+		what, sent = "heartbeat URL of "+hook.Owner, "call"
+		response, err = hook.Get(c.Context)
+	} else {
+		response, err = hook.Post(c.Context, m)
 	}
-	if err := hook.Post(c.Context, m); err != nil {
-		return fmt.Errorf("the webhook of %s: %w", hook.Owner, err)
+	said := ""
+	if response != "" {
+		said = "; it responded: " + response
 	}
-	if o.json {
-		return nil
+	if err != nil {
+		return response, fmt.Errorf("the %s: %w%s", what, err, said)
 	}
-	_, err := fmt.Fprintf(c.App.Writer, "The webhook of %s accepted the message %q\n",
-		hook.Owner, m.Text)
-	return err
+	if !o.json {
+		_, err = fmt.Fprintf(c.App.Writer, "The %s accepted the %s%s\n", what, sent, said)
+	}
+	return response, err
 }

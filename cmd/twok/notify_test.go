@@ -16,16 +16,18 @@ func TestNotifyKeepsTheURLSecret(t *testing.T) {
 	hook := lab.NewWebhook(t, nil)
 	files := map[string]string{"url": hook.URL, "wrong": hook.URL + "x"}
 	for line, want := range map[string]int{
-		"notify test --notify-url-file url --json":               0,
-		"notify test --notify-url-file wrong":                    1,
-		"notify test":                                            2,
-		"notify test URL":                                        2,
-		"notify test --notify-url URL":                           2,
-		"agent --notify-url=URL":                                 2,
-		"agent --heartbeat-url-file URL":                         2,
-		"agent --notify-url-file a.invalid/" + lab.WebhookSecret: 2,
-		"service install agent --print --notify-url-file URL":    2,
-		"kubeadm install --print --notify-url-file URL":          2,
+		"notify test --notify-url-file url --json":                  0,
+		"notify test --notify-url-file wrong":                       1,
+		"notify test":                                               2,
+		"notify test URL":                                           2,
+		"notify test --notify-url URL":                              2,
+		"agent --notify-url=URL":                                    2,
+		"agent --heartbeat-url-file URL":                            2,
+		"agent --notify-url-file a.invalid/" + lab.WebhookSecret:    2,
+		"agent --notify-url-file 192.0.2.1:80/" + lab.WebhookSecret: 2,
+		"notify test --heartbeat-url-file url":                      0,
+		"service install agent --print --notify-url-file URL":       2,
+		"kubeadm install --print --notify-url-file URL":             2,
 	} {
 		out, code := program(t, files, nil, strings.Fields(strings.Replace(line, "URL", hook.URL, 1))...)
 		if code != want || strings.Contains(out, lab.WebhookSecret) {
@@ -33,6 +35,9 @@ func TestNotifyKeepsTheURLSecret(t *testing.T) {
 		}
 	}
 	hook.Await(t, "test", "")
+	if hook.Heartbeats.Load() != 1 {
+		t.Error("the heartbeat URL was not called once")
+	}
 }
 
 // The test's proxy leads to the test's server, whatever host it is asked for.

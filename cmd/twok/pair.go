@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"regexp"
 	"slices"
@@ -30,7 +31,7 @@ Exit codes:
 func pairCommand() *cli.Command {
 	return &cli.Command{
 		Name: "pair", Usage: "grow one etcd member to a protected pair, and back",
-		Description: `Run these commands as root. The first two prompt for the arbiter's join token.
+		Description: `Run these commands as root. The first one prompts for the arbiter's join token.
 
    twok pair init       # on the machine that has etcd; prints the next command
    twok pair join URL   # on the new machine
@@ -41,6 +42,7 @@ func pairCommand() *cli.Command {
 For two members that already run, use "twok service install agent" instead.`,
 		Subcommands: []*cli.Command{
 			pairInitCommand(), pairJoinCommand(), pairLeaveCommand(), pairRemoveCommand(),
+			pairCertificateCommand(),
 		},
 	}
 }
@@ -55,8 +57,10 @@ func pairInitCommand() *cli.Command {
 
 Checks that another machine can reach this etcd, and that its certificates have that address. If
 etcd listens only on loopback, the command shows the new settings, asks, and restarts etcd once.
-A peer port without TLS gets the files of --peer-cert, --peer-key and --peer-ca. The command then
-installs the agent, and prints what to run on the second machine.
+A port that it opens gets certificates from twok, unless it has some already, or you pass
+--insecure or --peer-cert. Applications on this machine keep their URL. The command then installs
+the agent, and prints what to run on the second machine. With twok's certificates it also prints
+an invitation, a secret that lets that machine fetch its own within an hour.
 
 Without --arbiter, it prompts for the join token of "twok service install arbiter". For the
 credentials of other stores, see "twok service install agent --help".` + growExitCodes,
@@ -65,17 +69,23 @@ credentials of other stores, see "twok service install agent --help".` + growExi
 
 func pairJoinCommand() *cli.Command {
 	o := newGrowOptions(nil)
+	var invitation secretOptions
 	o.do = func(c *cli.Context) (grow.Result, error) {
+		o.AskInvitation = invitation.source(c, "invitation", "invitation", grow.IsWholeInvitation)
 		return grow.Join(c.Context, o.Options, setting.EtcdURLs(c.Args().First()))
 	}
-	o.own = append(o.installSettings(), o.unitSetting())
+	o.own = slices.Concat(invitation.flags("invitation", `the invitation of "twok pair init"`),
+		o.installSettings(), setting.Set{o.unitSetting()})
 	return newCommand(o, &cli.Command{
 		Name: "join", Usage: "add this machine as the second member", ArgsUsage: "URL",
-		Description: `   twok pair join http://192.0.2.1:2379
+		Description: `   twok pair join https://192.0.2.1:2379 --invitation
 
 URL is the first member's client URL. "twok pair init" prints the whole command.
 
-This machine needs the same minor version of etcd, a systemd unit for it, and its certificates.
+This machine needs the same minor version of etcd, and a systemd unit for it. An invitation brings
+it certificates, the arbiter's token and the notification URLs. Without one, it needs its own
+certificates, and the command prompts for the arbiter's join token.
+
 Settings that this etcd lacks are taken from the first member. An empty etcd is set aside, and one
 with data is refused. The member joins as a learner, and is promoted only when its copy is equal
 and both agents can take over. No write fails.` + growExitCodes,
@@ -101,8 +111,62 @@ func pairRemoveCommand() *cli.Command {
 
 Run this command on the only voter: after "twok pair leave" on the other machine, or if that one
 never joined. It removes the agent, the pair token, the record and an unfinished learner. etcd keeps
-running, with its present addresses.` + growExitCodes,
+running, with its present addresses. If it has certificates from twok, the command instead asks,
+removes them, closes the ports that they protect, and restarts etcd once.` + growExitCodes,
 	})
+}
+
+func pairCertificateCommand() *cli.Command {
+	return newCommand(&certificateOptions{}, &cli.Command{
+		Name: "certificate", Usage: "issue a client's certificate, or renew this member's",
+		Description: `   twok pair certificate --client my-app     # for a client on another machine
+   twok pair certificate --address 192.0.2.9  # before this member moves to that address
+
+This works on either member of a pair whose certificates "twok pair init" has issued. Without
+--client, it renews this member's certificates, which the agent also does in time. Nothing is
+restarted.
+
+Exit codes:
+0   done
+1   twok has not issued the certificates, or any other error
+2   usage error`,
+	})
+}
+
+type certificateOptions struct {
+	client, address string
+	json            bool
+}
+
+func (o *certificateOptions) settings() setting.Set {
+	return setting.Set{
+		setting.Text(&o.client, "client", "new `DIRECTORY` for a client's certificate and key").Typed(),
+		setting.Parsed(&o.address, "address", "`HOST` name or IP address to add to this member's "+
+			"certificates", parseOwnHost, strings.Clone).Typed().Once("one address"),
+		setting.Bool(&o.json, "json", "print one JSON object {state}"),
+	}
+}
+
+func (o *certificateOptions) run(c *cli.Context) (err error) {
+	var result grow.Result
+	switch {
+	case o.client != "" && o.address != "":
+		return ui.UsageError("pass either --client or --address")
+	case o.client != "":
+		result, err = grow.IssueClient(o.client)
+	default:
+		result, err = grow.RenewCertificates(o.address)
+	}
+	switch {
+	case errors.Is(err, fs.ErrPermission):
+		return ui.Hint(err, "run it as root")
+	case err != nil:
+		return err
+	case o.json:
+		return ui.PrintJSON(c.App.Writer, result)
+	}
+	_, err = fmt.Fprintln(c.App.Writer, result.State)
+	return err
 }
 
 type growOptions struct {
@@ -134,7 +198,7 @@ func (o *growOptions) installSettings() setting.Set {
 			"`HOST` name or IP address by which the other member reaches this machine",
 			parseOwnHost, strings.Clone).Default("from etcd's settings, its certificates or the routes"),
 		setting.Bool(&o.Insecure, "insecure",
-			"allow etcd to listen on the network without authenticating its clients and peers").Typed(),
+			"issue no certificates, and let etcd listen on the network without authentication").Typed(),
 		setting.Text(&o.RunAs, "run-as", "`USER` to run the agent as").Default("etcd's user"),
 	}, o.join.settings(), agent)
 }
@@ -164,7 +228,8 @@ func (o *growOptions) settings() setting.Set {
 		setting.Bool(&o.Yes, "yes", "answer yes to all prompts").Typed(),
 		setting.Duration(&o.Wait, "wait", "maximum `TIME` to wait for a step to make progress").
 			Positive(),
-		setting.Bool(&o.json, "json", "print one JSON object {state, changes, next, command}"))
+		setting.Bool(&o.json, "json",
+			"print one JSON object {state, changes, next, command, invitation, proxy_command}"))
 }
 
 func (o *growOptions) run(c *cli.Context) error {
@@ -178,7 +243,7 @@ func (o *growOptions) run(c *cli.Context) error {
 	o.Unit = strings.TrimSuffix(o.Unit, ".service") + ".service"
 	o.Log = c.App.ErrWriter
 	o.JoinToken = o.join.source(c)
-	o.AskToken = (&joinOptions{ask: true}).source(c)
+	o.AskToken = (&joinOptions{secretOptions{ask: true}}).source(c)
 	if o.print {
 		o.Print = c.App.Writer
 	}
@@ -198,8 +263,11 @@ func (o *growOptions) run(c *cli.Context) error {
 		lines = []string{result.State, "Nothing was changed."}
 	case o.json:
 		return ui.PrintJSON(c.App.Writer, result)
-	case result.Command != "":
-		lines = append(lines, "", result.Command)
+	case result.Invitation != "":
+		lines = append(lines, "", result.Command, "", "It asks for this invitation, which is valid "+
+			"for an hour. It opens the database, so keep it secret:", "", result.Invitation)
+	case result.Command+result.ProxyCommand != "":
+		lines = append(lines, "", result.Command+result.ProxyCommand)
 	}
 	_, err = fmt.Fprintln(c.App.Writer, strings.Join(lines, "\n"))
 	return err

@@ -42,8 +42,8 @@ server is ready, Kubernetes API clients go to any server that accepts connection
 clients wait. A server that has another cluster's data gets no connections.
 
 The proxy does not terminate TLS or modify traffic, so the servers' certificates must be valid
-for the address that clients use. --cert and --ca are used only for probes. Their files can be
-created or changed while the proxy is running.
+for the address that clients use. --cert and --ca are used only for probes, unless you pass
+--add-tls. Their files can be created or changed while the proxy is running.
 
 Specify each server as HOST:PORT, which is probed over TLS, or as a URL. If /readyz is on another
 port, use https://a:2379=http://a:2381. --health-listen serves /livez, /readyz, /health and
@@ -79,6 +79,8 @@ func proxySettings(c *proxy.Config) setting.Set {
 		setting.Text(&c.CA, "ca", "`FILE` with the CA of the servers").Default("probes do not verify"),
 		setting.Text(&c.ServerName, "server-name",
 			"`NAME` that probes expect in the servers' certificates").Default("each server's host"),
+		setting.Bool(&c.AddTLS, "add-tls", "let local clients connect without TLS, and forward them "+
+			"with --cert and --ca; for a pair whose certificates twok has issued"),
 		setting.Bool(&c.Discover, "discover",
 			"add the API servers in the Endpoints default/kubernetes; requires --cert and --ca"),
 		setting.Text(&c.StateDir, "state-dir",

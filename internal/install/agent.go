@@ -18,6 +18,7 @@ import (
 	"twok/internal/install/systemd"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/member"
+	"twok/internal/paircert"
 	"twok/internal/ui"
 )
 
@@ -70,8 +71,11 @@ func planAgent(ctx context.Context, in *installation) (err error) {
 		writes = append(writes, filepath.Dir(trace))
 		in.Dirs = append(in.Dirs, filepath.Dir(trace))
 	}
-	in.Unit.Set("ReadWritePaths", systemd.Words(writes...))
 	in.Unit.AllowPaths(writes...)
+	if _, err := os.Stat(string(paircert.Installed)); err == nil || in.options.RenewsCertificates {
+		writes = append(writes, "-"+string(paircert.Installed))
+	}
+	in.Unit.Set("ReadWritePaths", systemd.Words(writes...))
 	err = in.setShippedDefaults()
 	in.sayDowntime()
 	return err

@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"twok/arbiter/httpcas"
+	"twok/internal/authority"
 	"twok/internal/certfile"
 	"twok/internal/daemon/setting"
-	"twok/internal/install/authority"
 	"twok/internal/install/systemd"
 	"twok/internal/redact"
 	"twok/internal/ui"
@@ -91,7 +91,7 @@ func (in *installation) formerArbiter(token joinToken) (url string, hadCA bool, 
 	file, fileErr := in.service.Setting("arbiter-ca-file")
 	pem, _ := certfile.ReadPEM(file) // a CA that is gone is not the token's
 	ca := authority.FirstCertificate(pem)
-	return url, ca != nil && publicKeyHash(ca) == token.caHash, cmp.Or(urlErr, fileErr)
+	return url, ca != nil && authority.PublicKeyHash(ca) == token.caHash, cmp.Or(urlErr, fileErr)
 }
 
 const printsToken = "`twok service install arbiter --join-token-for " + firstRecord + "`, " +

@@ -14,6 +14,7 @@ import (
 
 	"twok/arbiter"
 	"twok/arbiter/httpcas"
+	"twok/internal/authority"
 	"twok/internal/connect"
 	"twok/internal/install/systemd"
 	"twok/internal/pair/stores"
@@ -102,7 +103,7 @@ func TestJoinThroughAProxy(t *testing.T) {
 	in, _ := reinstalling(t, "TWOK_ARBITER_USE_PROXY=true", "HTTPS_PROXY="+lab.Tunnel(t, host+":7379", s.Listener.Addr().String()))
 	t.Setenv("HTTPS_PROXY", "") // the installer sets it
 	in.options.JoinToken = func(context.Context) (string, error) {
-		return joinToken{url: record, caHash: publicKeyHash(root), secret: "s"}.encode(), nil
+		return joinToken{url: record, caHash: authority.PublicKeyHash(root), secret: "s"}.encode(), nil
 	}
 	noError(t, in.storeGiven())
 	noError(t, in.join(t.Context()))

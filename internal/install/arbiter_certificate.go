@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"twok/internal/authority"
 	"twok/internal/certfile"
-	"twok/internal/install/authority"
 	"twok/internal/install/systemd"
 	"twok/internal/ui"
 )
@@ -88,7 +88,7 @@ func (in *installation) serverCertificate() (hosts []string, ca string, err erro
 // issue adds a new certificate to the plan, and a CA if there is none or it is near its expiry.
 func (in *installation) issue(issuer authority.KeyPair, hosts []string) (err error) {
 	if issuer.Key == nil {
-		issuer, err = authority.NewCA(time.Now())
+		issuer, err = authority.NewCA("twok arbiter CA", time.Now())
 		if err != nil {
 			return err
 		}

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"twok/arbiter/httpcas"
+	"twok/internal/authority"
 	"twok/internal/certfile"
-	"twok/internal/install/authority"
 	"twok/internal/install/systemd"
 	"twok/internal/textfile"
 	"twok/internal/ui"
@@ -60,7 +60,8 @@ func (in *installation) sayMemberSteps(host, port, ca string) error {
 	if err != nil {
 		return ui.UsageError("--join-token-for: %v", err)
 	}
-	in.joinToken = joinToken{url: record, caHash: publicKeyHash(cert), secret: secret}.encode()
+	in.joinToken = joinToken{url: record, caHash: authority.PublicKeyHash(cert),
+		secret: secret}.encode()
 	in.next = append(in.next, "  twok service install agent --join", "",
 		"If you have only one etcd so far, run `twok pair init` on its machine instead.",
 		"On the nodes of a kubeadm cluster, run `twok kubeadm install --join` instead.",

@@ -2,12 +2,9 @@ package install
 
 import (
 	"context"
-	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
-	"encoding/hex"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -21,6 +18,7 @@ import (
 
 	"golang.org/x/net/http/httpproxy"
 
+	"twok/internal/authority"
 	"twok/internal/connect"
 	"twok/internal/textfile"
 	"twok/internal/ui"
@@ -66,11 +64,16 @@ func withoutDressing(r rune) rune {
 // remarks are a comment after the token, and the language of a block in Markdown.
 var remarks = regexp.MustCompile("#[^\r\n]*|```[a-z]+[\r\n]")
 
+// Pasted returns a token as it was printed.
+func Pasted(text string) string {
+	text = remarks.ReplaceAllString(text, "")
+	return strings.Map(withoutDressing, strings.Join(textfile.Entries(text), ""))
+}
+
 // parseJoinToken reads the text of a file, a pipe or a prompt, which may have comment lines. Its
 // errors do not repeat the text.
 func parseJoinToken(text string) (joinToken, error) {
-	text = remarks.ReplaceAllString(text, "")
-	text = strings.Map(withoutDressing, strings.Join(textfile.Entries(text), ""))
+	text = Pasted(text)
 	body, hasPrefix := strings.CutPrefix(text, joinTokenPrefix)
 	body, _, _ = strings.Cut(body, ".")
 	decoded, _ := base64.RawURLEncoding.DecodeString(body) // the comparison below shows an error
@@ -88,11 +91,6 @@ func parseJoinToken(text string) (joinToken, error) {
 		return t, nil
 	}
 	return t, ui.Hint(err, printsToken)
-}
-
-func publicKeyHash(c *x509.Certificate) string {
-	sum := sha256.Sum256(c.RawSubjectPublicKeyInfo)
-	return hex.EncodeToString(sum[:])
 }
 
 var errOtherCA = errors.New("its certificate was not issued by the join token's CA")
@@ -115,7 +113,7 @@ func (t joinToken) fetchCA(ctx context.Context, record *url.URL) ([]byte, error)
 	defer resp.Body.Close()
 	chain := resp.TLS.PeerCertificates
 	i := slices.IndexFunc(chain,
-		func(c *x509.Certificate) bool { return publicKeyHash(c) == t.caHash })
+		func(c *x509.Certificate) bool { return authority.PublicKeyHash(c) == t.caHash })
 	if i < 0 {
 		return nil, errOtherCA
 	}
@@ -126,5 +124,5 @@ func (t joinToken) fetchCA(ctx context.Context, record *url.URL) ([]byte, error)
 	if err != nil {
 		return nil, err
 	}
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: chain[i].Raw}), nil
+	return authority.EncodeCertificate(chain[i].Raw), nil
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"twok/internal/install/authority"
+	"twok/internal/authority"
 )
 
 // A join token that a release has printed is read whole, and the same arbiter gets the same one
@@ -26,7 +26,7 @@ func TestReleasedJoinTokens(t *testing.T) {
 		}
 		text := stored("join-token")
 		want := joinToken{url: stored("url"), secret: stored("token"),
-			caHash: publicKeyHash(authority.FirstCertificate([]byte(stored("ca.pem"))))}
+			caHash: authority.PublicKeyHash(authority.FirstCertificate([]byte(stored("ca.pem"))))}
 		if got, err := parseJoinToken(text); err != nil || got != want || !HasJoinToken(text) {
 			t.Errorf("%s is read as %+v, want %+v: %v", dir, got, want, err)
 		}

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"twok/internal/install/authority"
+	"twok/internal/authority"
 )
 
 func TestJoinTokenAsPeoplePasteIt(t *testing.T) {
@@ -45,9 +45,9 @@ func TestJoinTrustsOnlyItsCA(t *testing.T) {
 		}
 		return p
 	}
-	ca, other := must(authority.NewCA(time.Now())), must(authority.NewCA(time.Now()))
+	ca, other := must(authority.NewCA("CA", time.Now())), must(authority.NewCA("CA", time.Now()))
 	renewed := must(ca.Renew(time.Now().Add(time.Hour)))
-	token := joinToken{caHash: publicKeyHash(authority.FirstCertificate(ca.Cert))}
+	token := joinToken{caHash: authority.PublicKeyHash(authority.FirstCertificate(ca.Cert))}
 	here := []string{"127.0.0.1"}
 	borrowed := must(other.Issue(here))
 	borrowed.Cert = append(borrowed.Cert, ca.Cert...)

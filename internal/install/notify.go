@@ -89,32 +89,42 @@ func (in *installation) defaultNotifyProxy() {
 // NamedHook is a notification URL with its proxy. It has no file if its owner has no URL.
 type NamedHook struct {
 	notify.Hook
-	Owner string // such as "the agent"
+	Owner       string // such as "the agent"
+	IsHeartbeat bool
 }
 
-// NotifyHooks returns those of the installed agent and watcher, as one if they are equal.
-// settingsFile is as in Target.
+// NotifyHooks returns the webhooks of the installed agent and watcher, as one if they are equal,
+// and then the agent's heartbeat if it has one. settingsFile is as in Target.
 func NotifyHooks(settingsFile string) ([]NamedHook, error) {
 	vars, err := readInstalled(settingsFile)
 	if err != nil {
 		return nil, settingsError(err)
 	}
 	getenv := func(name string) string { return vars[name] }
-	agent := NamedHook{notify.NewHook(vars[setting.Variable(notify.URLFlag)], getenv), "the agent"}
+	ofAgent := func(flag string) NamedHook {
+		hook := notify.NewHook(vars[setting.Variable(flag)], getenv)
+		return NamedHook{hook, "the agent", flag == notify.HeartbeatFlag}
+	}
+	hooks := []NamedHook{ofAgent(notify.URLFlag)}
+	if heartbeat := ofAgent(notify.HeartbeatFlag); heartbeat.File != "" {
+		hooks = append(hooks, heartbeat)
+	}
 	svc := KubeadmWatcher()
 	if cmp.Or(settingsFile, DefaultSettingsFile) != AgentSettingsFile || !svc.IsInstalled() {
-		return []NamedHook{agent}, nil
+		return hooks, nil
 	}
 	s, err := systemd.ReadSettings(svc.SettingsFile)
 	if err != nil {
 		return nil, settingsError(err)
 	}
-	watcher := NamedHook{notify.NewHook(svc.value(s, notify.URLFlag), s.Get), "the watcher"}
+	watcher := NamedHook{Hook: notify.NewHook(svc.value(s, notify.URLFlag), s.Get),
+		Owner: "the watcher"}
 	switch {
 	case !Agent().IsInstalled() && !IsSupervising(): // a removed agent's settings stay
 		return []NamedHook{watcher}, nil
-	case agent.Equal(watcher.Hook):
-		return []NamedHook{{agent.Hook, "the agent and the watcher"}}, nil
+	case hooks[0].Equal(watcher.Hook):
+		hooks[0].Owner = "the agent and the watcher"
+		return hooks, nil
 	}
-	return []NamedHook{agent, watcher}, nil
+	return slices.Insert(hooks, 1, watcher), nil
 }

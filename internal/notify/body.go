@@ -1,11 +1,14 @@
 package notify
 
 import (
+	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"net/url"
+	"regexp"
 	"slices"
 	"strings"
+	"text/template"
 )
 
 // teamsCard is what the webhook template of Teams Workflows iterates over.
@@ -13,9 +16,45 @@ const teamsCard = `{"type":"message","text":%[1]s,"attachments":[{` +
 	`"contentType":"application/vnd.microsoft.card.adaptive","content":{"type":"AdaptiveCard",` +
 	`"version":"1.2","body":[{"type":"TextBlock","wrap":true,"text":%[1]s}]}}]}`
 
-// bodyFor gives a hosted chat service only the fields that it defines. Google Chat rejects all
-// others, and Discord reads text only at its Slack-compatible URL.
-func bodyFor(u *url.URL, m Message) ([]byte, error) {
+// templateMark is the line of a URL's file after which the body's template stands.
+const templateMark = "---"
+
+// parseTemplate tries it on a text with a quote, which a body in JSON has to escape.
+func parseTemplate(text string) (*template.Template, error) {
+	toJSON := func(value any) (string, error) {
+		data, err := json.Marshal(value)
+		return string(data), err
+	}
+	t, err := template.New("body").Funcs(template.FuncMap{"json": toJSON}).Parse(text)
+	var sample []byte
+	if err == nil {
+		sample, err = endpoint{template: t}.body(Message{Text: `a "sample"`, Event: Test})
+	}
+	switch {
+	case err != nil: // its text may quote a key from the template
+		return nil, errors.New("the template after " + templateMark + " is invalid" +
+			strings.Replace(templateLine.FindString(err.Error()), "body:", " in its line ", 1))
+	case len(sample) == 0:
+		return nil, errors.New("the template after " + templateMark + " is empty")
+	case sample[0] == '{' && !json.Valid(sample):
+		return nil, errors.New("the template does not give valid JSON: write {{json .Text}}, " +
+			"without quotes around it")
+	}
+	return t, nil
+}
+
+var templateLine = regexp.MustCompile(`body:\d+`)
+
+// body gives a hosted chat service only the fields that it defines. Google Chat rejects all others,
+// and Discord reads text only at its Slack-compatible URL. Any other service gets a template.
+func (e endpoint) body(m Message) ([]byte, error) {
+	m.Severity = m.Event.Severity()
+	if e.template != nil {
+		var body bytes.Buffer
+		err := e.template.Execute(&body, m)
+		return bytes.TrimSpace(body.Bytes()), err
+	}
+	u := e.url
 	isAt := func(domains ...string) bool {
 		return slices.ContainsFunc(domains, func(domain string) bool {
 			return strings.HasSuffix("."+strings.ToLower(u.Hostname()), "."+domain)

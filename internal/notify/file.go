@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"os"
 	"regexp"
 	"strings"
+	"text/template"
 	"time"
 	"unicode"
 
@@ -22,13 +24,32 @@ const (
 	HeartbeatFlag = "heartbeat-url-file"
 )
 
-// looksLikeURL also matches one without its scheme.
-var looksLikeURL = regexp.MustCompile(`://|^([\w-]+\.)+[a-z]{2,}(:\d+)?/`)
+// Page explains the settings.
+const Page = "docs/tasks/notifications.md"
+
+// mayBeURL matches a text that begins with a host, or that has a query.
+var mayBeURL = regexp.MustCompile(`^[^/]*([\w\]]:|\w\.\w|@|localhost)[^/]*/|^[^/].*\?`)
+
+// looksLikeURL also finds one without its scheme.
+func looksLikeURL(text string) bool {
+	if !mayBeURL.MatchString(text) {
+		return strings.Contains(text, "://")
+	}
+	_, err := os.Lstat(text)
+	return err != nil
+}
+
+// endpoint is the content of a URL's file.
+type endpoint struct {
+	url      *url.URL
+	template *template.Template // of the body; nil: the URL chooses it
+	text     string             // of the template
+}
 
 // FileSetting declares such a setting. It refuses a URL, which errors would repeat as a path.
 func FileSetting(p *string, name, usage string) *setting.Setting {
 	parse := func(text string) (string, error) {
-		if looksLikeURL.MatchString(text) {
+		if looksLikeURL(text) {
 			return "", errors.New("the URL is a secret: put it in a file, and pass that file's full path")
 		}
 		return text, nil
@@ -54,33 +75,34 @@ func CheckFile(file string) error {
 var reads singleflight.Group
 
 // awaitURL is readURL with a time limit.
-func awaitURL(ctx context.Context, file string) (*url.URL, error) {
+func awaitURL(ctx context.Context, file string) (endpoint, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	select {
 	case read := <-reads.DoChan(file, func() (any, error) { return readURL(file) }):
-		return read.Val.(*url.URL), read.Err
+		return read.Val.(endpoint), read.Err
 	case <-ctx.Done():
-		return nil, fmt.Errorf("read %s: %w", file, ctx.Err())
+		return endpoint{}, fmt.Errorf("read %s: %w", file, ctx.Err())
 	}
 }
 
-func readURL(file string) (*url.URL, error) {
+func readURL(file string) (endpoint, error) {
 	data, err := textfile.ReadBytes(file)
 	if err != nil {
-		return nil, err
+		return endpoint{}, err
 	}
 	u, err := parseURL(data)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", file, err)
+		return endpoint{}, fmt.Errorf("%s: %w", file, err)
 	}
 	return u, nil
 }
 
-func parseURL(data []byte) (*url.URL, error) {
-	lines := textfile.Entries(textfile.Decode(data))
+func parseURL(data []byte) (endpoint, error) {
+	parts := markLine.Split(textfile.Decode(data), 2)
+	lines := textfile.Entries(parts[0])
 	if len(lines) != 1 {
-		return nil, fmt.Errorf("it must contain one line with a URL, apart from comments (#), "+
+		return endpoint{}, fmt.Errorf("it must contain one line with a URL, apart from comments (#), "+
 			"but contains %d", len(lines))
 	}
 	isInvisible := func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsPrint(r) }
@@ -88,8 +110,15 @@ func parseURL(data []byte) (*url.URL, error) {
 	u, err := url.Parse(text)
 	if err != nil || u.Hostname() == "" || u.Scheme != "https" && u.Scheme != "http" ||
 		strings.ContainsFunc(text, isInvisible) {
-		return nil, errors.New("it must contain a URL that begins with https:// or http://, " +
+		return endpoint{}, errors.New("it must contain a URL that begins with https:// or http://, " +
 			"and has no spaces")
 	}
-	return u, nil
+	e := endpoint{url: u}
+	if len(parts) > 1 {
+		e.text = parts[1]
+		e.template, err = parseTemplate(e.text)
+	}
+	return e, err
 }
+
+var markLine = regexp.MustCompile(`(?m)^[ \t]*` + templateMark + `[ \t]*\r?$\n?`)

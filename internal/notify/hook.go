@@ -7,15 +7,21 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
 	"golang.org/x/net/http/httpproxy"
 
 	"twok/internal/release"
+	"twok/internal/ui"
 )
 
 const callTimeout = 10 * time.Second
@@ -44,58 +50,94 @@ func NewHook(file string, getenv func(string) string) Hook {
 func (h Hook) Equal(other Hook) bool {
 	a, errA := readURL(h.File)
 	b, errB := readURL(other.File)
-	return errA == nil && errB == nil && a.String() == b.String() && h.proxy == other.proxy
+	return errA == nil && errB == nil && a.url.String() == b.url.String() && a.text == b.text &&
+		h.proxy == other.proxy
 }
 
-// Post sends a message once.
-func (h Hook) Post(ctx context.Context, m Message) error {
-	u, err := awaitURL(ctx, h.File)
+// Post sends a message once. answer is the first line of the response, even beside an error.
+func (h Hook) Post(ctx context.Context, m Message) (answer string, err error) {
+	e, err := awaitURL(ctx, h.File)
 	if err != nil {
-		return err
+		return "", err
 	}
-	body, err := bodyFor(u, m)
-	if err != nil {
-		return err
+	body, err := e.body(m)
+	if err != nil { // its text may quote a key from the template
+		return "", fmt.Errorf("the template in %s fails for the event %s", h.File, m.Event)
 	}
-	return h.call(ctx, http.MethodPost, u, body)
+	return h.call(ctx, http.MethodPost, e, body)
 }
 
 // Get calls the URL once, as a heartbeat.
-func (h Hook) Get(ctx context.Context) error {
-	u, err := awaitURL(ctx, h.File)
+func (h Hook) Get(ctx context.Context) (answer string, err error) {
+	e, err := awaitURL(ctx, h.File)
 	if err != nil {
-		return err
+		return "", err
 	}
-	return h.call(ctx, http.MethodGet, u, nil)
+	return h.call(ctx, http.MethodGet, e, nil)
 }
 
-func (h Hook) call(ctx context.Context, method string, u *url.URL, body []byte) error {
+func (h Hook) call(ctx context.Context, method string, e endpoint, body []byte) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	fail := func(err error) error {
 		return fmt.Errorf("call the URL in %s: %w", h.File, withoutURL(err))
 	}
-	req, err := http.NewRequestWithContext(ctx, method, u.String(), bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, method, e.url.String(), bytes.NewReader(body))
 	if err != nil {
-		return fail(err)
+		return "", fail(err)
 	}
 	req.Header.Set("User-Agent", "twok/"+release.Version)
-	if body != nil {
+	if bytes.HasPrefix(body, []byte("{")) {
 		req.Header.Set("Content-Type", "application/json; charset=UTF-8")
+	} else if body != nil {
+		req.Header.Set("Content-Type", "text/plain; charset=UTF-8")
 	}
-	if u.User != nil {
-		password, _ := u.User.Password()
-		req.SetBasicAuth(u.User.Username(), password)
+	if user := e.url.User; user != nil {
+		password, _ := user.Password()
+		req.SetBasicAuth(user.Username(), password)
 	}
 	resp, err := h.transport().RoundTrip(req)
 	if err != nil {
-		return fail(cmp.Or(ctx.Err(), err))
+		return "", fail(cmp.Or(ctx.Err(), err))
 	}
 	defer resp.Body.Close()
+	answer := e.firstLine(resp.Body, req.Header.Get("Authorization"))
 	if resp.StatusCode/100 != 2 {
-		return fail(statusError{"the server", resp.StatusCode})
+		return answer, fail(statusError{"the server", resp.StatusCode, retryAfter(resp.Header)})
 	}
-	return nil
+	return answer, nil
+}
+
+// words are what a secret consists of, however a server has quoted or escaped the rest.
+var words = regexp.MustCompile(`[[:alnum:]]{4,}`)
+
+// firstLine leaves out each word of the URL, and each word of the template that may be a key.
+func (e endpoint) firstLine(body io.Reader, authorization string) string {
+	const maxRead, maxShown, shortestKey = 4096, 200, 16
+	data, _ := io.ReadAll(io.LimitReader(body, maxRead)) // the status alone says what has happened
+	line, _, _ := strings.Cut(strings.TrimSpace(string(data)), "\n")
+	unescaped, _ := url.QueryUnescape(e.url.String())
+	secrets := strings.ToLower(e.url.String() + " " + unescaped + " " + authorization)
+	line = words.ReplaceAllStringFunc(line, func(word string) string {
+		isKey := len(word) >= shortestKey && strings.Contains(e.text, word)
+		hasSecret := slices.ContainsFunc(words.FindAllString(secrets, -1),
+			func(secret string) bool { return strings.Contains(strings.ToLower(word), secret) })
+		if isKey || hasSecret {
+			return "\u2026"
+		}
+		return word
+	})
+	return ui.Printable(strings.ToValidUTF8(strings.TrimSpace(line[:min(len(line), maxShown)]), ""))
+}
+
+// retryAfter is zero without that header.
+func retryAfter(header http.Header) time.Duration {
+	value := header.Get("Retry-After")
+	if at, err := http.ParseTime(value); err == nil {
+		return time.Until(at)
+	}
+	seconds, _ := strconv.ParseFloat(value, 32) // Discord sends fractions
+	return time.Duration(min(seconds, retryFor.Seconds()) * float64(time.Second))
 }
 
 func (h Hook) transport() *http.Transport {
@@ -109,7 +151,7 @@ func (h Hook) transport() *http.Transport {
 		OnProxyConnectResponse: func(_ context.Context, _ *url.URL, _ *http.Request,
 			resp *http.Response) error {
 			if resp.StatusCode != http.StatusOK {
-				return statusError{"the proxy", resp.StatusCode}
+				return statusError{from: "the proxy", code: resp.StatusCode}
 			}
 			return nil
 		},
@@ -117,8 +159,15 @@ func (h Hook) transport() *http.Transport {
 }
 
 type statusError struct {
-	from string
-	code int
+	from       string
+	code       int
+	retryAfter time.Duration
+}
+
+// rejectsMessage says that a retry cannot help, while another message may pass.
+func (e statusError) rejectsMessage() bool {
+	return e.code == http.StatusBadRequest || e.code == http.StatusRequestEntityTooLarge ||
+		e.code == http.StatusUnsupportedMediaType || e.code == http.StatusUnprocessableEntity
 }
 
 func (e statusError) Error() string {

@@ -2,6 +2,7 @@ package notify
 
 import (
 	"os"
+	"strings"
 	"time"
 )
 
@@ -11,6 +12,8 @@ type Event string
 // The events of the agent, of the watcher, and of `twok notify test`.
 const (
 	TookOver          Event = "took-over"
+	NoWrites          Event = "no-writes"
+	WritesResumed     Event = "writes-resumed"
 	Unprotected       Event = "unprotected"
 	Protected         Event = "protected"
 	LostWrites        Event = "lost-writes"
@@ -25,11 +28,33 @@ const (
 	Test Event = "test"
 )
 
+// Severity says how soon a person has to act. The values are those of Alertmanager and PagerDuty.
+type Severity string
+
+// The severities.
+const (
+	Info     Severity = "info"
+	Warning  Severity = "warning"
+	Critical Severity = "critical"
+)
+
+// Severity is the same for all messages of an event.
+func (e Event) Severity() Severity {
+	switch e {
+	case NoWrites, LostWrites, FenceFailed:
+		return Critical
+	case TookOver, Unprotected, CredentialExpires, NodeLost, NodeFenced:
+		return Warning
+	}
+	return Info
+}
+
 // Message is the JSON that a webhook gets. No field but Text may have a name that Mattermost reads,
 // such as type, channel or priority.
 type Message struct {
 	Text       string    `json:"text"` // one sentence, without markup
 	Event      Event     `json:"event"`
+	Severity   Severity  `json:"severity"` // is set when the message is sent
 	Time       time.Time `json:"time"`
 	Host       string    `json:"host"`
 	Member     string    `json:"member,omitempty"` // the sender's
@@ -46,6 +71,11 @@ func (m Message) Stamped() Message {
 	}
 	m.Time = time.Now().UTC()
 	m.Host = host
-	m.Text = "twok on " + host + ": " + m.Text
+	m.Text = noMarkup.Replace("twok on " + host + ": " + m.Text)
 	return m
 }
+
+// noMarkup keeps a name or an error from becoming a mention or a link. No escape works in all
+// chats, so it breaks their syntax with a zero-width space, or with a similar character.
+var noMarkup = strings.NewReplacer("@", "@\u200b", "://", ":\u200b//", "](", "]\u200b(",
+	"<", "\u2039", ">", "\u203a")

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -58,7 +59,7 @@ func TestErrorsHideTheURL(t *testing.T) {
 		"\ufeff# x\r\n'" + s.URL + "'\r\n": "the server responded with 403",
 	} {
 		hook := hookWith(t, content, map[string]string{"NOTIFY_HTTPS_PROXY": s.URL})
-		got := fmt.Sprint(hook.Post(t.Context(), Message{}))
+		got := fmt.Sprintln(hook.Post(t.Context(), Message{}))
 		if !strings.Contains(got, want) || strings.Contains(got, "hidden") {
 			t.Errorf("%q: %s, want %q", content, got, want)
 		}
@@ -75,7 +76,7 @@ func TestBodies(t *testing.T) {
 		"https://notdiscord.com/x":          `{"text":"a\"b","event":"test",`,
 	} {
 		u, _ := url.Parse(raw)
-		got, err := bodyFor(u, Message{Text: `a"b`, Event: Test})
+		got, err := endpoint{url: u}.body(Message{Text: `a"b`, Event: Test})
 		if err != nil || !json.Valid(got) || !strings.Contains(string(got), want) {
 			t.Errorf("%s: %s, %v", raw, got, err)
 		}
@@ -130,6 +131,74 @@ func TestOutboxStopsInTimeAndKeepsTheNewest(t *testing.T) {
 		if time.Since(began) != stopGrace || len(left) != maxPending-1 ||
 			left[len(left)-1].Generation != 99 {
 			t.Errorf("after %v: %v", time.Since(began), left)
+		}
+	})
+}
+
+func TestTemplates(t *testing.T) {
+	var got string
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		got = r.Header.Get("Content-Type") + " " + string(body)
+		fmt.Fprint(w, "no such key: R0UTINGKEY0123456789\nmore")
+	}))
+	defer s.Close()
+	for template, want := range map[string]string{
+		"{{.Text}}": `text/plain; charset=UTF-8 a"b`,
+		`{"key": "R0UTINGKEY0123456789", "m": {{json .Text}}, "p": {{if eq .Severity "critical"}}9{{end}}0}`: `json; charset=UTF-8 {"key": "R0UTINGKEY0123456789", "m": "a\"b", "p": 90} no such key: … <nil>`,
+		`{"m": "{{.Text}}"}`:       "write {{json .Text}}",
+		"\n{{R0UTINGKEY0123456789": "invalid in its line 2",
+		"{{.Nothing}}":             "invalid in its line 1",
+		" ":                        "is empty",
+	} {
+		if !strings.Contains(want, "UTF-8") {
+			if err := CheckContent([]byte(s.URL + "\n---\n" + template)); err == nil ||
+				!strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "R0UTING") {
+				t.Errorf("%s: %v", template, err)
+			}
+			continue
+		}
+		answer, err := hookWith(t, s.URL+"\r\n---\r\n"+template+"\r\n", nil).Post(t.Context(), Message{Text: `a"b`, Event: NoWrites})
+		if all := fmt.Sprint(got, " ", answer, " ", err); !strings.Contains(all, want) {
+			t.Errorf("%s: %s", template, all)
+		}
+	}
+}
+
+func TestTextStaysText(t *testing.T) {
+	text := Message{Text: "@everyone <!channel> <users/all> [here](https://x.example)"}.Stamped().Text
+	for _, markup := range []string{"@e", "<", "](", "://"} {
+		if strings.Contains(text, markup) {
+			t.Errorf("%q has %q", text, markup)
+		}
+	}
+}
+
+func TestOutboxObeysTheServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		var calls []string
+		o := outboxWith(func(_ context.Context, m Message) error {
+			calls = append(calls, fmt.Sprint(m.Event, "@", time.Since(began)))
+			switch {
+			case m.Event == Unprotected:
+				return statusError{code: http.StatusBadRequest}
+			case len(calls) == 2:
+				return statusError{code: http.StatusTooManyRequests,
+					retryAfter: retryAfter(http.Header{"Retry-After": {"300"}})}
+			}
+			return nil
+		})
+		go o.Run(t.Context())
+		o.Add(Message{Event: Unprotected, Time: began})
+		o.Add(Message{Event: NoWrites, Time: began})
+		time.Sleep(time.Minute)
+		if d, dropped := o.Delivery(), o.TakeDropped(); d.Undelivered != 2 || !slices.Equal(dropped, []Event{Unprotected}) {
+			t.Errorf("%+v, and %v were dropped", d, dropped)
+		}
+		time.Sleep(time.Hour)
+		if got := strings.Join(calls, " "); got != "unprotected@0s no-writes@0s no-writes@5m0s" || o.Delivery() != (Delivery{}) {
+			t.Errorf("%s, %+v", got, o.Delivery())
 		}
 	})
 }

@@ -2,6 +2,7 @@ package notify
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -33,13 +34,29 @@ type Outbox struct {
 	mu sync.Mutex
 	// pending begins with the message that is being sent. Only Run removes that one.
 	pending []Message
+	dropped []Event // since the last TakeDropped
+	state   Delivery
 }
+
+// Delivery says how the webhook has taken its messages.
+type Delivery struct {
+	// Undelivered counts those that wait after a failure, or were given up since the last success.
+	Undelivered int    `json:"undelivered,omitempty"`
+	Error       string `json:"error,omitempty"` // of the last attempt
+}
+
+// UndeliveredHelp describes Delivery.Undelivered as a metric.
+const UndeliveredHelp = "notifications that wait after a failure, or were given up since the " +
+	"last one that was delivered"
 
 // NewOutbox asks for the hook at each attempt, so that a reload also applies to pending messages.
 // They are dropped while the hook has no file.
 func NewOutbox(hook func() Hook, log *zap.Logger) *Outbox {
 	return &Outbox{log: log, added: make(chan struct{}, 1),
-		post: func(ctx context.Context, m Message) error { return hook().Post(ctx, m) },
+		post: func(ctx context.Context, m Message) error {
+			_, err := hook().Post(ctx, m)
+			return err
+		},
 		isOn: func() bool { return hook().File != "" }}
 }
 
@@ -48,6 +65,7 @@ func (o *Outbox) Add(m Message) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if len(o.pending) == maxPending {
+		o.drop(o.pending[1])
 		o.pending = slices.Delete(o.pending, 1, 2)
 	}
 	o.pending = append(o.pending, m)
@@ -62,6 +80,48 @@ func (o *Outbox) Pending() []Message {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return slices.Clone(o.pending)
+}
+
+// drop needs the lock. The list is bounded, because a watcher never takes it.
+func (o *Outbox) drop(m Message) {
+	o.state.Undelivered++
+	if !slices.Contains(o.dropped, m.Event) {
+		o.dropped = append(o.dropped, m.Event)
+	}
+}
+
+// TakeDropped returns the events of the messages that were given up since its last call. A message
+// is among them before it leaves Pending.
+func (o *Outbox) TakeDropped() (events []Event) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	events, o.dropped = o.dropped, nil
+	return events
+}
+
+// Delivery is zero while all goes well.
+func (o *Outbox) Delivery() Delivery {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	d := o.state
+	if d.Error != "" {
+		d.Undelivered += len(o.pending)
+	}
+	return d
+}
+
+// note takes the result of an attempt.
+func (o *Outbox) note(m Message, err error, givesUp bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if err == nil {
+		o.state = Delivery{}
+		return
+	}
+	o.state.Error = err.Error()
+	if givesUp {
+		o.drop(m)
+	}
 }
 
 // Run sends until ctx ends. It then goes on until a call fails, for stopGrace at most.
@@ -97,22 +157,26 @@ func (o *Outbox) deliver(ctx, calls context.Context, m Message) (done bool) {
 	log := o.log.With(zap.String("event", string(m.Event)))
 	for wait := firstRetry; o.isOn(); wait = min(2*wait, lastRetry) {
 		err := o.post(calls, m.asOf(time.Now()))
+		status, _ := errors.AsType[statusError](err)
+		givesUp := ctx.Err() == nil && (status.rejectsMessage() || time.Since(m.Time).Abs() >= retryFor)
+		o.note(m, err, givesUp)
 		switch {
 		case err == nil:
 			log.Info("sent a notification")
 			return true
 		case ctx.Err() != nil:
 			return false
-		case time.Since(m.Time).Abs() >= retryFor:
+		case givesUp:
 			log.Error("gave up on a notification", zap.String("text", m.Text), zap.Error(err))
 			return true
 		case wait == firstRetry:
 			log.Warn("a notification failed and will be retried", zap.Error(err))
 		}
-		if !daemon.Sleep(ctx, wait) {
+		if !daemon.Sleep(ctx, min(max(wait, status.retryAfter), retryFor)) {
 			return false
 		}
 	}
+	o.note(m, nil, false) // without a webhook nothing is undelivered
 	return true
 }
 

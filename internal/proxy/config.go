@@ -3,6 +3,7 @@ package proxy
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -30,6 +31,8 @@ type Config struct {
 	Cert, Key, CA string
 	// ServerName is expected in the upstreams' certificates, in place of each upstream's host.
 	ServerName string
+	// AddTLS lets clients connect in plain text, and gives them the access of Cert.
+	AddTLS bool
 	// Discover adds the addresses of the Endpoints object default/kubernetes.
 	Discover bool
 	// StateDir keeps what was discovered across restarts. Empty: nothing is kept.
@@ -68,6 +71,7 @@ func Defaults() Config {
 
 // Validate returns the first setting that cannot work.
 func (c Config) Validate() error {
+	isPlain := func(s UpstreamSpec) bool { return !s.TLS }
 	switch {
 	case len(c.Servers) == 0:
 		return errors.New("--servers is empty: pass a list such as a:6443,b:6443")
@@ -79,6 +83,11 @@ func (c Config) Validate() error {
 		return errors.New("--discover finds apiservers, but these servers are etcd members")
 	case c.Discover && (c.Cert == "" || c.CA == ""):
 		return errors.New("--discover needs --cert and --ca: a kubelet's files are sufficient")
+	case c.AddTLS && (c.CA == "" || slices.ContainsFunc(c.Servers, isPlain)):
+		return errors.New("--add-tls needs --ca, and servers with TLS")
+	case c.AddTLS && !c.listensOnLoopback():
+		return errors.New("--add-tls gives every client the access of --cert, " +
+			"so --listen must be on loopback")
 	case c.Interval < 2*answerMargin:
 		return fmt.Errorf("--interval is %v: it must be %v or more", c.Interval, 2*answerMargin)
 	case c.StuckAfter < 2*suspectAfter || c.StuckAfter >= probeTimeout:
@@ -94,6 +103,11 @@ func (c Config) Validate() error {
 		return fmt.Errorf("--max-held is %d: it must be positive", c.MaxHeld)
 	}
 	return nil
+}
+
+func (c Config) listensOnLoopback() bool {
+	listen, err := ListenAddress(c.Listen)
+	return err == nil && listen.IP.IsLoopback()
 }
 
 // assumedKind is the kind until an upstream has reported it. Unless all look like etcd it is

@@ -40,7 +40,7 @@
 //
 // # Invariants
 //
-//  1. Bytes pass untouched. TLS is between client and upstream.
+//  1. Bytes pass untouched. TLS is between client and upstream, or with --add-tls begins here.
 //  2. Clients of a failed upstream move only to one that has answered since the failure. An
 //     older answer may come from behind the same partition.
 //  3. A connection to an apiserver is closed only while another apiserver is ready, and never

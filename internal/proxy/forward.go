@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"errors"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -44,11 +45,15 @@ type route struct {
 	hold              time.Duration // how long a client waits if order has no upstream for it
 	maxConns, maxHeld int
 	replaced          chan struct{}
+	// With --add-tls, hosts has the name that each upstream's certificate must have.
+	hosts       map[string]string
+	credentials *credentials
 }
 
 func (r *route) equal(o *route) bool {
 	return slices.Equal(r.order, o.order) && slices.Equal(r.close, o.close) &&
-		r.hold == o.hold && r.maxConns == o.maxConns && r.maxHeld == o.maxHeld
+		r.hold == o.hold && r.maxConns == o.maxConns && r.maxHeld == o.maxHeld &&
+		maps.Equal(r.hosts, o.hosts) && r.credentials == o.credentials
 }
 
 // forwarder accepts clients and connects each as the route says.
@@ -175,7 +180,7 @@ func (f *forwarder) connect(ctx context.Context, client *net.TCPConn) refusal {
 			case f.dialFailures <- addr:
 			default:
 			}
-		case f.start(&session{client: client, upstream: upstream, addr: addr}):
+		case f.start(&session{client: client, upstream: upstream, addr: addr}, r):
 			return ""
 		default:
 			reset(upstream)
@@ -205,7 +210,7 @@ func (f *forwarder) wait(ctx context.Context, r *route, left time.Duration) refu
 }
 
 // start runs a session, unless its upstream was given up during the dial.
-func (f *forwarder) start(s *session) bool {
+func (f *forwarder) start(s *session, r *route) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.stopped || slices.Contains(f.route.Load().close, s.addr) {
@@ -216,6 +221,17 @@ func (f *forwarder) start(s *session) bool {
 	}
 	f.sessions[s.addr][s] = struct{}{}
 	f.metrics.accepted.Inc()
+	if r.credentials != nil {
+		f.wg.Go(func() {
+			if err := s.relayWithTLS(r.credentials, r.hosts[s.addr], f.metrics); err != nil {
+				f.log.Debug("a connection has failed", zap.String("server", s.addr), zap.Error(err))
+				s.reset()
+			}
+			f.forget(s)
+			f.leave()
+		})
+		return true
+	}
 	// Both directions get new goroutines, because the stack of this one has grown in the dial.
 	s.running.Store(2)
 	f.wg.Add(2)

@@ -282,6 +282,12 @@ func (p *Proxy) route() *route {
 	r := &route{
 		order: p.plan.order, close: p.plan.close, maxConns: p.maxConns, maxHeld: p.cfg.MaxHeld,
 	}
+	if p.cfg.AddTLS {
+		r.credentials, r.hosts = p.credentials, map[string]string{}
+		for _, w := range p.workers {
+			r.hosts[w.addr] = w.upstream.spec.Host
+		}
+	}
 	if p.kind() == Etcd {
 		r.hold = p.cfg.Hold
 	}

@@ -9,6 +9,7 @@ import (
 
 	"twok/arbiter"
 	"twok/internal/pair/failover"
+	"twok/internal/pair/maintain"
 	"twok/internal/pair/recordtext"
 )
 
@@ -73,6 +74,7 @@ func (p *Pair) Evaluate(now time.Time) {
 		ev.evaluateVoters(voters)
 		return
 	}
+	p.warnOfSilence()
 	ev.validateRecord()
 	leader := ev.leader()
 	alone := ev.filter(Member.alone)
@@ -238,6 +240,9 @@ func (ev *evaluation) evaluateAlone(alone []Member) {
 			"If it has never had a second member, run twok pair init on its machine.", m)
 	case handedOver:
 		ev.evaluateHandedOver(m)
+	case ev.rec != nil && maintain.HasLeft(*ev.rec):
+		ev.setState(Drained, "%s accepts writes alone.", m)
+		ev.setOutlook("If %s is lost, writes stop, because %s.", m, maintain.AfterLeave)
 	case drained:
 		ev.setState(Drained, "%s accepts writes alone, because the other member is drained.", m)
 		ev.setOutlook("If %s is lost, writes stop. twok undrain lets the other member rejoin.", m)

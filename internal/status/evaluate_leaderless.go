@@ -8,11 +8,8 @@ import (
 	"twok/arbiter"
 	"twok/internal/daemon"
 	"twok/internal/pair/failover"
+	"twok/internal/pair/news"
 )
-
-// confirmTimeout is the age at which a survivor's next confirmation is missed. It confirms at least
-// once a minute (P10); the rest is for a slow store and for clocks that differ.
-const confirmTimeout = 90 * time.Second
 
 // evaluateClaimed is for a pair whose record names a survivor that is not seen to lead.
 func (ev *evaluation) evaluateClaimed() {
@@ -49,12 +46,12 @@ func (ev *evaluation) evaluateClaimed() {
 		ev.setState(SurvivorDown,
 			"No member accepts writes: %s %s, and its etcd does not lead.", s, alone)
 		ev.setOutlook("Writes resume when the etcd of %s leads again. Only it has the newest writes.", s)
-	case age < -confirmTimeout:
+	case age < -news.ConfirmationTimeout:
 		ev.setState(Unclear,
 			"%s %s, and whether it accepts writes cannot be determined from here.", s, alone)
 		ev.setOutlook("The times in the record are meaningless, because this clock is %v behind them.",
 			-age)
-	case age > confirmTimeout:
+	case age > news.ConfirmationTimeout:
 		ev.setState(SurvivorSilent, "%s %s and may be lost: it cannot be reached from here, and %s %s.",
 			s, alone, last, ago)
 		ev.setOutlook("If %s is lost, writes stop until it is back. If it merely cannot reach the "+

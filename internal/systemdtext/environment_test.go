@@ -17,3 +17,18 @@ func TestStatements(t *testing.T) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
+
+func TestExecStartThroughAShell(t *testing.T) {
+	for script, want := range map[string]string{
+		"GOMAXPROCS=$(nproc) /usr/bin/etcd":           "/usr/bin/etcd",
+		"exec /usr/bin/etcd --config-file=/etc/e.yml": "/usr/bin/etcd",
+		"ETCD_NAME=a /usr/bin/etcd":                   "/bin/bash",
+		"/usr/bin/etcd --name $(hostname)":            "/bin/bash",
+		"/usr/bin/prepare && /usr/bin/etcd":           "/bin/bash",
+	} {
+		p := ParseProperties("ExecStart={ path=/bin/bash ; argv[]=/bin/bash -c " + script + " ; ignore_errors=no }")
+		if program, command := p.ExecStart(); program != want || command[:len(want)] != want {
+			t.Errorf("%s: %s, %s", script, program, command)
+		}
+	}
+}

@@ -60,12 +60,22 @@ func (p Properties) EnvironmentFiles() (files []string) {
 // ExecStart returns the program, and the command's words joined by blanks, of a value like
 //
 //	{ path=/usr/bin/etcd ; argv[]=/usr/bin/etcd --name a ; ignore_errors=no ; … }
+//
+// It looks through a shell that only replaces itself with a program.
 func (p Properties) ExecStart() (program, command string) {
 	_, rest, _ := strings.Cut(p.Get("ExecStart"), "path=")
 	program, rest, _ = strings.Cut(rest, " ; argv[]=")
 	command, _, _ = strings.Cut(rest, " ; ignore_errors=")
+	if m := throughShell.FindStringSubmatch(command); m != nil {
+		return m[2], m[1]
+	}
 	return program, command
 }
+
+// throughShell matches RHEL's and Fedora's `bash -c "GOMAXPROCS=$(nproc) /usr/bin/etcd"`: variables
+// of Go's runtime, and a command without the shell's syntax.
+var throughShell = regexp.MustCompile(`^(?:/usr)?/bin/(?:ba)?sh -c ` +
+	`(?:GO[A-Z]+=(?:\$\(nproc\)|[\w.=,]*) )*(?:exec )?((/[\w./+-]+)(?: [\w./:=,+@-]+)*)$`)
 
 // MapWords changes each word of a list, which it gets with its quotes.
 func MapWords(list string, change func(string) string) string {

@@ -68,7 +68,11 @@ func NewCore(urlFile func() string, log *zap.Logger) *Core {
 func (c *Core) SendNotifications(ctx context.Context) { c.outbox.Run(ctx) }
 
 // Collectors are for a registry.
-func (c *Core) Collectors() []prometheus.Collector { return c.metrics.Collectors() }
+func (c *Core) Collectors() []prometheus.Collector {
+	return append(c.metrics.Collectors(), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "twok_kubeadm_notifications_undelivered", Help: notify.UndeliveredHelp},
+		func() float64 { return float64(c.outbox.Delivery().Undelivered) }))
+}
 
 // SetService takes default/kubernetes. Nothing is steered before that.
 func (c *Core) SetService(s kube.Service, endpoints []netip.AddrPort) {

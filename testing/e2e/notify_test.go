@@ -209,3 +209,26 @@ func TestStatusOfAnUpgradeThatIsNotRunning(t *testing.T) {
 	p.Must(p.Site("a").StartAgent())
 	p.statusSays("a", 0, "not running yet at b.")
 }
+
+// b loses power, then the survivor, and b returns. The webhook is down until then.
+func TestNotifiesOfAnOutage(t *testing.T) {
+	long(t)
+	p, hook := notifying(t, "3.7")
+	p.Must(p.Site("b").Kill())
+	hook.Await(t, "took-over", "a")
+	hook.Down.Store(true)
+	p.statusSays("a", 1, "notifications: messages that were not delivered: 1")
+	if metrics := p.served("a", "/metrics"); !strings.Contains(metrics, "twok_notifications_undelivered 1") {
+		t.Error("no metric shows the message")
+	}
+	p.Must(p.Site("a").Kill())
+	hook.Down.Store(false)
+	p.Must(p.Site("b").Start())
+	time.Sleep(time.Minute) // in which a living survivor would confirm
+	if n := hook.Await(t, "no-writes", "b"); n.Severity != "critical" || !strings.Contains(n.Text, "no-writes.md") {
+		t.Errorf("%+v", n)
+	}
+	p.Must(p.Site("a").Start())
+	hook.Await(t, "writes-resumed", "b")
+	hook.Await(t, "protected", "b")
+}

@@ -14,7 +14,7 @@ import (
 const WebhookSecret = "s3cr3t-of-the-hook"
 
 // Notification is what a Webhook was posted.
-type Notification struct{ Event, Text, Member, Node string }
+type Notification struct{ Event, Severity, Text, Member, Node string }
 
 // Webhook receives notifications and heartbeats.
 type Webhook struct {

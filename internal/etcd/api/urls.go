@@ -125,6 +125,18 @@ func Dialable(clientURLs, peerURLs []string) (urls []string) {
 	return urls
 }
 
+// Remote leaves out the URLs on loopback, unless a member has no others.
+func Remote(urls []string) []string {
+	remote := slices.DeleteFunc(slices.Clone(urls), func(text string) bool {
+		u, err := url.Parse(text)
+		return err == nil && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback())
+	})
+	if len(remote) == 0 {
+		return urls
+	}
+	return remote
+}
+
 // FoundAt returns the member with the one peer URL at which it has answered. If its list does not
 // have that host yet, a client URL with a listed peer host gets a copy with the new one.
 func (m Member) FoundAt(peerURL string) Member {

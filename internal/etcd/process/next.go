@@ -32,6 +32,8 @@ type Next struct {
 	Changed []string
 	// Unsafe is Flags.Unsafe of the next start, as far as its flags can be read.
 	Unsafe bool
+	// OnlyJoins says that the next start is known to found no cluster on an empty data directory.
+	OnlyJoins bool
 	// Unread says why flags that have changed cannot be read, and Unseen why it is not known whether
 	// they have changed.
 	Unread, Unseen error
@@ -173,6 +175,7 @@ func (n *Next) readFlags(id StartID, c command, unit Service, loaded *loadedFile
 	read := func(path string) ([]byte, error) { return readIn(id.PID, path) }
 	flags, err := parseFlags(append([]string{c.program}, c.args...), env, read)
 	n.Unsafe = err == nil && flags.Unsafe()
+	n.OnlyJoins = err == nil && n.Unread == nil && !flags.Founds
 	if len(n.Changed) > 0 { // else systemd splits the command in another way than this function
 		n.Unread = errors.Join(n.Unread, err)
 	} else if _, isFile := errors.AsType[*fs.PathError](err); isFile {

@@ -17,7 +17,7 @@ import (
 	"twok/internal/textfile"
 )
 
-// Change gives one of etcd's settings a value.
+// Change gives one of etcd's settings a value. An empty one is etcd's default.
 type Change struct {
 	Flag  string `json:"flag"`
 	Value string `json:"value"`
@@ -32,6 +32,8 @@ type Edit struct {
 	texts map[string]string
 	paths []string // of the texts that are new, in the order of the changes
 }
+
+const backupSuffix = ".before-twok"
 
 const dropInText = `# Written by twok. You may edit this file.
 [Unit]
@@ -134,7 +136,7 @@ func (e *Edit) write(log io.Writer) error {
 		old, exists := e.unit.texts[path]
 		var err error
 		if exists {
-			err = create(path+".before-twok", old, 0o600)
+			err = create(path+backupSuffix, old, 0o600)
 		} else {
 			err = create(path, "", 0o644)
 		}
@@ -165,20 +167,21 @@ func (e *Edit) verify(ctx context.Context) error {
 		return err
 	}
 	now, err := Read(ctx, e.unit.Name)
-	if err == nil && maps.Equal(now.Given.Values, With(e.unit.Given.Values, e.Changes)) {
+	if err == nil && maps.Equal(With(now.Given.Values, nil), With(e.unit.Given.Values, e.Changes)) {
 		return nil
 	}
 	return errors.Join(fmt.Errorf("twok cannot edit the settings of %s as they are written",
 		e.unit.Name), err)
 }
 
-// With returns the settings after the changes.
+// With returns the settings after the changes, without the empty ones.
 func With(values map[string]string, changes []Change) map[string]string {
 	all := map[string]string{}
 	maps.Copy(all, values)
 	for _, c := range changes {
 		all[c.Flag] = c.Value
 	}
+	maps.DeleteFunc(all, func(_, value string) bool { return value == "" })
 	return all
 }
 

@@ -33,6 +33,10 @@ func withFlag(text, flag, value string) string {
 
 // withVariable is for an environment file.
 func withVariable(text, name, value string) string {
+	if value == "" {
+		return replaceLast(text, `(?m)^([ \t]*`+regexp.QuoteMeta(name)+`[ \t]*=.*\n?)`,
+			func(string) string { return "" })
+	}
 	return replaceLast(text, `(?m)^[ \t]*(`+regexp.QuoteMeta(name)+`[ \t]*=[^\r\n]*)`,
 		func(string) string { return assignment(name, value) })
 }

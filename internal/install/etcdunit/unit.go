@@ -28,6 +28,9 @@ type Unit struct {
 	texts               map[string]string // of those that exist, and of the configuration file
 }
 
+// ErrNoUnit says that systemd does not know the name.
+var ErrNoUnit = errors.New("this machine has no such unit")
+
 // Read asks systemd, which must have loaded the unit's present files.
 func Read(ctx context.Context, name string) (*Unit, error) {
 	state, stateErr := systemd.Show(ctx, name)
@@ -36,7 +39,7 @@ func Read(ctx context.Context, name string) (*Unit, error) {
 		return nil, err
 	}
 	if !state.Loaded {
-		return nil, fmt.Errorf("this machine has no %s", name)
+		return nil, fmt.Errorf("%w: %s", ErrNoUnit, name)
 	}
 	u := &Unit{Name: name, texts: map[string]string{},
 		Next:      etcdprocess.Local{WorkDir: cmp.Or(state.Directory, "/")},
@@ -95,6 +98,19 @@ func (u *Unit) load(path string) ([]byte, error) {
 		u.texts[path] = string(data)
 	}
 	return data, err
+}
+
+// Had says whether the unit's files contained a text before twok first edited them.
+func (u *Unit) Had(text string) bool {
+	for path, content := range u.texts {
+		if original, err := textfile.ReadBytes(path + backupSuffix); err == nil {
+			content = string(original)
+		}
+		if path != u.dropIn() && strings.Contains(content, text) {
+			return true
+		}
+	}
+	return false
 }
 
 // dropIn has the settings for which the unit has no file of its own.

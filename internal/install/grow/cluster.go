@@ -10,6 +10,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/codes"
+	grpcstatus "google.golang.org/grpc/status"
 
 	"twok/arbiter"
 	etcdapi "twok/internal/etcd/api"
@@ -75,6 +77,9 @@ func (c *cluster) refresh(ctx context.Context) error {
 	token, tokenErr := c.Get(ctx, pairtoken.Key)
 	list, err := c.MemberList(ctx)
 	auth, authErr := c.AuthStatus(ctx)
+	if grpcstatus.Code(authErr) == codes.Unimplemented {
+		return c.tooOld(ctx)
+	}
 	if err := cmp.Or(tokenErr, err, authErr); err != nil {
 		hint := "check etcd's log"
 		if errors.Is(err, context.DeadlineExceeded) {
@@ -92,6 +97,16 @@ func (c *cluster) refresh(ctx context.Context) error {
 	c.learners = slices.DeleteFunc(etcdapi.Listed(list.Members),
 		func(m etcdapi.Member) bool { return !m.Learner })
 	return nil
+}
+
+func (c *cluster) tooOld(ctx context.Context) error {
+	status, err := etcdapi.Status(ctx, c.Client)
+	if err != nil {
+		return err
+	}
+	return ui.Hint(fmt.Errorf("etcd at %s is %s, and twok needs 3.5.20 or later", c.access.Client.URL,
+		ui.Printable(status.Version)),
+		"upgrade it one minor version at a time; docs/tasks/new-etcd.md says where to get a release")
 }
 
 func isLearner(m etcdapi.Member) bool { return m.Learner }

@@ -14,17 +14,22 @@ import (
 	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/install/etcdunit"
 	"twok/internal/pair/preflight"
+	"twok/internal/paircert"
 )
 
 // This file decides which of etcd's settings change. It does no I/O.
 
 // port names the flags of etcd's client or peer port.
-type port struct{ kind, listen, advertise, tlsPrefix, number string }
+type port struct {
+	kind                                 paircert.Port
+	listen, advertise, tlsPrefix, number string
+}
 
 var (
-	clientPort = port{"client", "listen-client-urls", "advertise-client-urls", "", "2379"}
-	peerPort   = port{"peer", "listen-peer-urls", "initial-advertise-peer-urls", "peer-", "2380"}
-	bothPorts  = []port{peerPort, clientPort}
+	clientPort = port{paircert.Client, "listen-client-urls", "advertise-client-urls", "", "2379"}
+	peerPort   = port{paircert.Peer, "listen-peer-urls", "initial-advertise-peer-urls", "peer-",
+		"2380"}
+	bothPorts = []port{peerPort, clientPort}
 )
 
 // address is how the other member reaches this machine.
@@ -32,14 +37,19 @@ type address struct {
 	host    string // empty: not known
 	ip      string // to listen on; empty: this machine has none of the host's addresses
 	isGiven bool   // it replaces one that etcd advertises
+	// loopbacks has, by name, the loopback address to which that name leads on this machine.
+	loopbacks map[string]string
+	// added are the client URLs on which twok has made etcd listen.
+	added []string
 }
 
 // draft is etcd's settings with the changes so far.
 type draft struct {
 	values   map[string]string
 	changes  []etcdunit.Change
-	opened   []port // those that get a listener on the network
-	openedAt string // its IP address
+	opened   []port     // those that get a listener on the network
+	openedAt string     // its IP address
+	bound    []*url.URL // the listeners that are new
 }
 
 func newDraft(values map[string]string) *draft { return &draft{values: etcdunit.With(values, nil)} }
@@ -48,6 +58,13 @@ func (d *draft) set(flag, value string) {
 	if d.values[flag] != value && value != "" {
 		d.values[flag] = value
 		d.changes = append(d.changes, etcdunit.Change{Flag: flag, Value: value})
+	}
+}
+
+func (d *draft) unset(flag string) {
+	if d.values[flag] != "" {
+		delete(d.values, flag)
+		d.changes = append(d.changes, etcdunit.Change{Flag: flag})
 	}
 }
 
@@ -129,8 +146,10 @@ func (d *draft) open(p port, at address, scheme string) error {
 			return fmt.Errorf("etcd's %s port has TLS here, and none at the first member", p.kind)
 		}
 		if strings.HasPrefix(u.Scheme, "http") {
-			u.Scheme = cmp.Or(scheme, u.Scheme)
 			number = u.Port()
+		}
+		if strings.HasPrefix(u.Scheme, "http") && !d.staysPlain(p, u) {
+			u.Scheme = cmp.Or(scheme, u.Scheme)
 		}
 	}
 	if scheme == "https" && !d.hasTLS(p) {
@@ -144,16 +163,16 @@ func (d *draft) open(p port, at address, scheme string) error {
 	serves := func(u *url.URL) bool {
 		return !isLocal(u) && (isKept || at.ip == "" || isWildcard(u) || u.Hostname() == at.ip)
 	}
-	if scheme != "" { // those of a former address
-		listeners = slices.DeleteFunc(listeners,
-			func(u *url.URL) bool { return !isLocal(u) && !serves(u) })
-	}
+	// Those of a former address. Clients may still use one that a person has written.
+	listeners = slices.DeleteFunc(listeners, func(u *url.URL) bool {
+		return !isLocal(u) && !serves(u) && (scheme != "" || slices.Contains(at.added, u.String()))
+	})
 	if !slices.ContainsFunc(listeners, serves) {
 		if at.ip == "" {
 			return fmt.Errorf("%s is not an address of this machine: pass another --address, or add "+
 				"the one behind it to etcd's --%s", at.host, p.listen)
 		}
-		listeners = append(listeners, urlAt(cmp.Or(scheme, d.scheme(p)), at.ip, number))
+		listeners = d.bind(listeners, urlAt(cmp.Or(scheme, d.scheme(p)), at.ip, number))
 		d.opened = append(d.opened, p)
 		d.openedAt = at.ip
 	}
@@ -162,6 +181,15 @@ func (d *draft) open(p port, at address, scheme string) error {
 		best := slices.MaxFunc(usable, func(a, b *url.URL) int { return len(a.Scheme) - len(b.Scheme) })
 		advertised = []*url.URL{urlAt(best.Scheme, at.host, best.Port())}
 	}
+	for _, u := range advertised { // this machine's own clients use these URLs too
+		if ip := at.loopbacks[u.Hostname()]; ip != "" && !listensAt(listeners, ip, u.Port()) {
+			listeners = d.bind(listeners, urlAt(u.Scheme, ip, u.Port()))
+		}
+	}
+	// A local client that reads the member list, as Patroni does, has to find its URL there.
+	if i := slices.IndexFunc(listeners, func(u *url.URL) bool { return d.staysPlain(p, u) }); i >= 0 {
+		advertised = append(advertised, listeners[i])
+	}
 	// In this order, because etcd does not start with a listener and nothing to advertise. A client
 	// URL on loopback beside a usable one does no harm, and so is not worth a restart.
 	if !isKept || scheme != "" {
@@ -169,6 +197,18 @@ func (d *draft) open(p port, at address, scheme string) error {
 	}
 	d.setURLs(p.listen, listeners)
 	return nil
+}
+
+func (d *draft) bind(listeners []*url.URL, u *url.URL) []*url.URL {
+	d.bound = append(d.bound, u)
+	return append(listeners, u)
+}
+
+func listensAt(listeners []*url.URL, ip, number string) bool {
+	return slices.ContainsFunc(listeners, func(u *url.URL) bool {
+		isLocalhost := u.Hostname() == "localhost" && (ip == "127.0.0.1" || ip == "::1")
+		return u.Port() == number && (isWildcard(u) || isLocalhost || u.Hostname() == ip)
+	})
 }
 
 func (d *draft) setURLs(flag string, urls []*url.URL) {
@@ -196,28 +236,48 @@ func (d *draft) setCluster(others ...etcdapi.Member) {
 			entries = append(entries, m.Name+"="+u)
 		}
 	}
-	d.set("initial-cluster-state", "existing")
+	d.set(clusterState, "existing")
 	d.set("initial-cluster", strings.Join(entries, ","))
 }
 
-// decideFirst changes only what a second member needs, because any change costs a restart.
-func decideFirst(values map[string]string, at address, peer etcdsettings.Endpoint) (*draft, error) {
-	d := newDraft(values)
-	d.setFiles(peerPort, peer)
-	err := cmp.Or(d.open(peerPort, at, d.scheme(peerPort)), d.open(clientPort, at, ""))
+// decideFirst changes only what a second member needs, because most changes cost a restart. With
+// issues, a port without TLS gets twok's certificates before it is opened.
+func decideFirst(values map[string]string, at address, peer etcdsettings.Endpoint,
+	issues bool) (*draft, error) {
+	open := func(issued []port) (*draft, error) {
+		d := newDraft(values)
+		d.setFiles(peerPort, peer)
+		for _, p := range issued {
+			d.setIssued(p)
+		}
+		return d, cmp.Or(d.open(peerPort, at, d.scheme(peerPort)), d.open(clientPort, at, ""))
+	}
+	d, err := open(nil)
+	if err == nil && issues {
+		d, err = open(slices.DeleteFunc(d.opened, d.hasTLS))
+	}
 	if len(d.changes) > 0 {
 		d.setCluster()
 	}
+	d.set(clusterState, "existing")
 	return d, err
 }
 
+const clusterState = "initial-cluster-state"
+
+// needsRestart leaves out the cluster's state, which only an etcd without data reads.
+func (d *draft) needsRestart() bool {
+	return slices.ContainsFunc(d.changes,
+		func(c etcdunit.Change) bool { return c.Flag != clusterState })
+}
+
 // curedByInit returns the traits of the checks that pass once the first member is prepared.
-func (d *draft) curedByInit(restarts bool) preflight.Trait {
+func curedByInit(edits, restarts bool) preflight.Trait {
 	cured := preflight.SetByMemberUpdate
 	if restarts {
 		cured |= preflight.SetByRestart
 	}
-	if restarts && d.values["initial-cluster-state"] == "existing" {
+	if edits {
 		cured |= preflight.SetByExistingState
 	}
 	return cured
@@ -229,7 +289,7 @@ func (d *draft) unguarded(ports []port, hasPasswords bool) (kinds []string) {
 	for _, p := range ports {
 		authenticates := d.verifiesClients(p) || p == clientPort && hasPasswords
 		if !authenticates || slices.ContainsFunc(d.listeners(p), isPlain) {
-			kinds = append(kinds, p.kind)
+			kinds = append(kinds, string(p.kind))
 		}
 	}
 	return kinds
@@ -277,7 +337,7 @@ func (d *draft) beside(first etcdapi.Member, at address, hostname, dataDir strin
 		d.open(clientPort, at, schemeOf(first.ClientURLs)))
 	if err == nil && sharesURL(texts(d.advertised(peerPort)), first.PeerURLs) {
 		return errors.New("this etcd would have the first member's peer URL: run this command on the " +
-			"second machine, and give its etcd its own addresses")
+			"second machine, and pass its own address as --address")
 	}
 	d.setCluster(first)
 	return err

@@ -1,6 +1,7 @@
 package grow
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -34,7 +35,8 @@ func TestFirstMember(t *testing.T) {
 		"defaults": {"", "listen-client-urls=http://localhost:2379,http://[2001:db8::1]:2379 " +
 			"initial-cluster=default=http://a:2380 initial-cluster-state=existing", "peer client"},
 		"reachable": {"listen-client-urls=http://0.0.0.0:2379 " +
-			"advertise-client-urls=http://127.0.0.1:2379,http://nat:79" + peers, "", ""},
+			"advertise-client-urls=http://127.0.0.1:2379,http://nat:79" + peers,
+			"initial-cluster-state=existing initial-cluster=", ""},
 		"wildcard": {"listen-client-urls=http://0.0.0.0:79 advertise-client-urls=http://0.0.0.0:79" +
 			peers, "listen-client-urls=http://0.0.0.0:79 advertise-client-urls=http://a:79", ""},
 		"local clients without TLS": {"cert-file=c trusted-ca-file=ca " +
@@ -43,15 +45,15 @@ func TestFirstMember(t *testing.T) {
 		"TLS for anybody": {"cert-file=c" + peers, "advertise-client-urls=https://a:2379", "client"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d, err := decideFirst(valuesOf(c.has), here, etcdsettings.Endpoint{})
-			if err != nil || (len(d.changes) == 0) != (c.gets == "") {
+			d, err := decideFirst(valuesOf(c.has), here, etcdsettings.Endpoint{}, false)
+			if err != nil || d.needsRestart() != (name != "reachable") {
 				t.Fatalf("changes %v, error %v", d.changes, err)
 			}
 			expect(t, d, c.gets)
 			if got := strings.Join(d.unguarded(d.opened, false), " "); got != c.unguarded {
 				t.Errorf("unguarded: %q", got)
 			}
-			again, err := decideFirst(d.values, here, etcdsettings.Endpoint{})
+			again, err := decideFirst(d.values, here, etcdsettings.Endpoint{}, false)
 			if err != nil || len(again.changes) > 0 {
 				t.Errorf("a second run: changes %v, error %v", again.changes, err)
 			}
@@ -69,18 +71,19 @@ func TestInitHidesOnlyTheWarningsThatItCures(t *testing.T) {
 		cured    string
 	}{
 		"twok changes the URLs":     {"", true, "initial-cluster next-start addresses"},
-		"the user has changed them": {reachable, true, "next-start addresses"},
+		"the user has changed them": {reachable, true, "initial-cluster next-start addresses"},
 		"and the state too":         {existing, true, "initial-cluster next-start addresses"},
-		"and has restarted etcd":    {reachable, false, "addresses"},
+		"and has restarted etcd":    {reachable, false, "initial-cluster addresses"},
+		"with the state":            {existing, false, "addresses"},
 	} {
 		d, err := decideFirst(valuesOf(c.has), address{host: "a", ip: "192.0.2.1"},
-			etcdsettings.Endpoint{})
+			etcdsettings.Endpoint{}, false)
 		if err != nil {
 			t.Fatal(err)
 		}
 		var cured []string
 		for _, check := range []string{"initial-cluster", "next-start", "addresses", "dependents"} {
-			if preflight.Is(check, d.curedByInit(c.restarts)) {
+			if preflight.Is(check, curedByInit(c.restarts || len(d.changes) > 0, c.restarts)) {
 				cured = append(cured, check)
 			}
 		}
@@ -124,4 +127,46 @@ func TestUnknownSettingsKeepTheirValues(t *testing.T) {
 		strings.Join(undecided, " ") != "root-password" {
 		t.Errorf("shared %v, undecided %v", shared, undecided)
 	}
+}
+
+func TestIssuedCertificates(t *testing.T) {
+	here := address{host: "a", ip: "192.0.2.1", loopbacks: map[string]string{"a": "127.0.1.1"}}
+	decide := func(values map[string]string, at address) *draft {
+		t.Helper()
+		d, err := decideFirst(values, at, etcdsettings.Endpoint{}, true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return d
+	}
+	d := decide(nil, here)
+	expect(t, d, "trusted-ca-file=/etc/twok-etcd/client-ca.crt peer-trusted-ca-file=/etc/twok-etcd/peer-ca.crt "+
+		"listen-client-urls=http://localhost:2379,https://192.0.2.1:2379,https://127.0.1.1:2379 "+
+		"advertise-client-urls=https://a:2379,http://localhost:2379 "+
+		"listen-peer-urls=https://localhost:2380,https://192.0.2.1:2380,https://127.0.1.1:2380")
+	if open, again := d.unguarded(bothPorts, false), decide(d.values, here); len(open)+len(again.changes) > 0 {
+		t.Errorf("%v are open, and a second run changes %v", open, again.changes)
+	}
+
+	moved := address{host: "192.0.2.9", ip: "192.0.2.9", isGiven: true, added: []string{"https://192.0.2.1:2379"}}
+	expect(t, decide(d.values, moved), "advertise-client-urls=https://192.0.2.9:2379,http://localhost:2379 "+
+		"listen-client-urls=http://localhost:2379,https://127.0.1.1:2379,https://192.0.2.9:2379")
+
+	second := newDraft(nil)
+	shared, _ := etcdsettings.Share(d.values)
+	first := etcdapi.Member{Name: "a", PeerURLs: []string{"https://a:2380"},
+		ClientURLs: []string{"http://localhost:2379", "https://a:2379"}}
+	if err := errors.Join(second.inherit(shared), second.beside(first, address{host: "b", ip: "192.0.2.2"}, "b", "/d")); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, second, "listen-client-urls=http://localhost:2379,https://192.0.2.2:2379 "+
+		"peer-client-cert-file=/etc/twok-etcd/peer-client.crt")
+
+	d.withdrawIssued()
+	expect(t, d, "listen-client-urls=http://localhost:2379 advertise-client-urls=http://localhost:2379 "+
+		"cert-file= peer-client-key-file= initial-cluster=default=http://localhost:2380 "+
+		"listen-peer-urls=http://localhost:2380,http://127.0.1.1:2380")
+
+	own := decide(valuesOf("cert-file=c trusted-ca-file=ca"), here)
+	expect(t, own, "cert-file=c peer-cert-file=/etc/twok-etcd/peer.crt")
 }

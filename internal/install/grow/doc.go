@@ -12,6 +12,8 @@
 //  2. The first member has no record before it has a learner. Until then no rule can stop its etcd.
 //  3. Only the learner's agent promotes it, as in any rejoin (P12). That agent is installed when
 //     its checks pass, and the first agent has confirmed the record and reaches the learner.
-//  4. Only Init stops the first member's etcd: once, and after a question.
+//  4. Only Init and Remove stop the first member's etcd: once, and after a question.
 //  5. No data is deleted. Join sets aside only a database without keys and users.
+//  6. The keys of the CAs that twok has made pass only from one member to the other, sealed with
+//     an invitation. The arbiter never sees either.
 package grow

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
+	"time"
 
 	"twok/arbiter"
 	etcdapi "twok/internal/etcd/api"
@@ -15,6 +17,7 @@ import (
 	"twok/internal/install/etcdunit"
 	"twok/internal/install/systemd"
 	"twok/internal/pair/stores"
+	"twok/internal/paircert"
 	"twok/internal/ui"
 )
 
@@ -25,8 +28,9 @@ type first struct {
 	member etcdapi.Member
 	draft  *draft
 	next   etcdprocess.Local // with the draft's settings
-	edit   *etcdunit.Edit    // nil: etcd is not restarted
+	edit   *etcdunit.Edit    // nil: no setting changes
 
+	restarts     bool
 	hasPasswords bool
 	pending      []string // the settings that a person has changed since etcd's start
 }
@@ -63,17 +67,18 @@ func Init(ctx context.Context, o Options) (Result, error) {
 	f.Stage = install.Single
 	f.hasPasswords = c.hasPasswords
 	if c.wasPair && install.Agent().IsInstalled() {
-		return f.invite()
+		return f.invite(ctx)
 	}
 	// All clusters that began with etcd's default peer URL have the same IDs, so nothing but the name
 	// would keep two of them from using one record.
 	f.RecordSuffix = "." + arbiter.NewID()[:8]
+	f.RenewsCertificates = !f.Insecure
 	f.chooseToken(ctx, "")
 	return f.prepare(ctx)
 }
 
-// invite changes nothing at the survivor of a pair, which has the only copy.
-func (f *first) invite() (Result, error) {
+// invite does not touch the etcd of a survivor, which has the only copy.
+func (f *first) invite(ctx context.Context) (Result, error) {
 	running, err := f.etcd.Given()
 	if err != nil {
 		return Result{}, err
@@ -84,11 +89,21 @@ func (f *first) invite() (Result, error) {
 		return Result{}, errors.New("etcd's --advertise-client-urls has no URL for another machine")
 	}
 	f.next = f.etcd
-	return Result{State: "This member leads alone.", Next: onSecond, Command: f.joinCommand()}, nil
+	return f.withJoinCommand(ctx, Result{State: "This member leads alone."})
 }
 
-var onSecond = []string{"Install the same etcd on the second machine, and run this command there.",
-	"Each file that it names must exist there, and so must that member's certificates."}
+func (f *first) withJoinCommand(ctx context.Context, r Result) (_ Result, err error) {
+	r.Command = f.joinCommand()
+	r.Next = []string{"Install the same etcd on the second machine, and run this command there."}
+	if f.draft.hasOwnFiles() || f.hasPasswords {
+		r.Next = append(r.Next,
+			"Each file that it names must exist there, and so must that member's own certificates.")
+	}
+	if f.Print == nil {
+		r.Invitation, err = f.invitation(ctx)
+	}
+	return r, err
+}
 
 func (r *run) findRunning(ctx context.Context) (etcdprocess.Local, error) {
 	etcd, err := install.FindEtcd(ctx, r.setting("data-dir"))
@@ -116,27 +131,62 @@ func (f *first) prepare(ctx context.Context) (Result, error) {
 		return Result{}, err
 	}
 	if f.Print != nil {
-		f.showPlan()
+		f.showPlan(ctx)
 		return Result{}, agent.Print(f.Print)
 	}
-	agent.ExpectCure(f.draft.curedByInit(f.edit != nil))
+	agent.ExpectCure(curedByInit(f.edit != nil, f.restarts))
 	if err := agent.Check(ctx); err != nil {
 		return Result{}, err
 	}
-	f.showPlan()
-	result := Result{Command: f.joinCommand(), Next: onSecond}
-	if f.edit != nil {
-		result.Changes = f.edit.Changes
-		if err := f.restart(ctx); err != nil {
-			return Result{}, err
-		}
-	}
-	if err := f.updatePeerURLs(ctx); err != nil {
+	f.showPlan(ctx)
+	if err := f.changeEtcd(ctx); err != nil {
 		return Result{}, err
 	}
 	installed, err := agent.Apply(ctx)
-	result.State = installed.Unit + " runs: " + installed.State
-	return result, err
+	if err != nil {
+		return Result{}, err
+	}
+	result := Result{State: installed.Unit + " runs: " + installed.State}
+	if f.edit != nil {
+		result.Changes = f.edit.Changes
+	}
+	return f.withJoinCommand(ctx, result)
+}
+
+func (f *first) changeEtcd(ctx context.Context) (err error) {
+	switch {
+	case f.restarts:
+		if err = f.confirm(ctx, "restart etcd"); err == nil {
+			err = f.issue()
+		}
+		if err == nil {
+			err = f.restart(ctx)
+		}
+	case f.edit != nil:
+		err = byHand(f.edit.Apply(ctx, f.Log), f.edit.Changes)
+	}
+	if err != nil {
+		return err
+	}
+	return f.updatePeerURLs(ctx)
+}
+
+// issue keeps the CAs of an earlier run.
+func (f *first) issue() error {
+	cas, err := installedAuthorities()
+	for _, p := range f.draft.issuedPorts() {
+		if err == nil && cas[p.kind].Key == nil {
+			cas[p.kind], err = paircert.NewAuthority(p.kind, time.Now())
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return cas.issue(paircert.Installed, f.draft, f.etcdUser())
+}
+
+func (f *first) etcdUser() systemd.Account {
+	return systemd.AccountOf(f.etcd.UID, f.etcd.GID, f.etcd.Groups...)
 }
 
 // plan begins at the settings of etcd's next start, so that a person's changes and twok's need only
@@ -146,25 +196,20 @@ func (f *first) plan(ctx context.Context, arbiterHost string) error {
 	if err != nil {
 		return err
 	}
-	values := running.Values
 	unit, unitErr := f.unitOf(ctx, f.etcd)
-	if unitErr == nil {
-		values = unit.Given.Values
-		f.pending = newDraft(values).differsFrom(running.Values)
-	}
-	if err := f.decide(ctx, values, arbiterHost); err != nil {
+	if err := f.decide(ctx, running, unit, arbiterHost); err != nil {
 		return err
 	}
-	needsRestart := len(f.draft.changes) > 0 || !f.servesDraft(ctx, running)
-	user := systemd.AccountOf(f.etcd.UID, f.etcd.GID, f.etcd.Groups...)
+	f.restarts = f.draft.needsRestart() || !f.servesDraft(ctx, running)
 	err = errors.Join(checkFiles(f.next, f.draft), checkPortsAreFree(f.draft),
-		f.checkGuards(f.draft, f.hasPasswords), checkReadable(ctx, user, f.next, f.draft, running.Values))
+		f.checkGuards(f.draft, f.hasPasswords),
+		checkReadable(ctx, f.etcdUser(), f.next, f.draft, running.Values))
 	switch {
 	case err != nil:
 		return ui.Hint(fmt.Errorf("nothing was changed: %w", err), "see "+page+"#certificates")
-	case !needsRestart:
-		return nil
-	case unitErr != nil && len(f.draft.changes) == 0:
+	case !f.restarts && (unitErr != nil || len(f.draft.changes) == 0):
+		return nil // the check initial-cluster says what a person has to change
+	case unitErr != nil && !f.draft.needsRestart():
 		return ui.Hint(errors.New("etcd does not run with the addresses in its settings"),
 			"restart it, and run the same command again")
 	case unitErr != nil:
@@ -190,7 +235,14 @@ func (r *run) unitOf(ctx context.Context, etcd etcdprocess.Local) (*etcdunit.Uni
 	return unit, nil
 }
 
-func (f *first) decide(ctx context.Context, values map[string]string, arbiterHost string) error {
+// decide issues no certificates without a unit, because a container would not see their files.
+func (f *first) decide(ctx context.Context, running etcdprocess.Given, unit *etcdunit.Unit,
+	arbiterHost string) error {
+	values := running.Values
+	if unit != nil {
+		values = unit.Given.Values
+		f.pending = newDraft(values).differsFrom(running.Values)
+	}
 	peer, err := f.peerFiles()
 	if err != nil {
 		return err
@@ -201,7 +253,11 @@ func (f *first) decide(ctx context.Context, values map[string]string, arbiterHos
 	if err != nil {
 		return err
 	}
-	f.draft, err = decideFirst(values, findAddress(ctx, f.Address, f.next, before, arbiterHost), peer)
+	at := findAddress(ctx, f.Address, f.next, before, arbiterHost)
+	if unit != nil && at.isGiven {
+		at.added = slices.DeleteFunc(texts(before.listeners(clientPort)), unit.Had)
+	}
+	f.draft, err = decideFirst(values, at, peer, unit != nil && !f.Insecure)
 	if err != nil {
 		return err
 	}
@@ -236,15 +292,15 @@ func (f *first) servesDraft(ctx context.Context, running etcdprocess.Given) bool
 		sharesURL(f.member.ClientURLs, texts(f.draft.advertised(clientPort)))
 }
 
-func (f *first) peerURLs() []string { return texts(f.draft.advertised(peerPort)) }
+func (f *first) peerURLs() []string { return texts(parseURLs(f.draft.values[peerPort.advertise])) }
 
-func (f *first) showPlan() {
+func (f *first) showPlan(ctx context.Context) {
 	if f.edit != nil {
 		f.showChanges(f.edit.Changes)
-		f.show("Restart " + f.etcd.Unit + " once. Requests fail until etcd is back.")
-		if len(f.pending) > 0 {
-			f.show("That also applies the earlier changes of " + strings.Join(f.pending, ", ") + ".")
-		}
+	}
+	if f.restarts {
+		f.showIssued(f.draft)
+		f.showRestart(ctx)
 	}
 	if !etcdapi.SameURLs(f.member.PeerURLs, f.peerURLs()) {
 		f.show("Set the peer URL in the member list to " + strings.Join(f.peerURLs(), ",") + ".")
@@ -252,11 +308,22 @@ func (f *first) showPlan() {
 	f.show("Install the agent.")
 }
 
+func (f *first) showRestart(ctx context.Context) {
+	f.show("Restart " + f.etcd.Unit + " once. Requests fail until etcd is back, which takes about " +
+		"8 s if clients have open watches.")
+	switch unit, err := etcdprocess.AskSystemd(ctx, f.etcd.Unit); {
+	case err != nil:
+		f.show("Which other units that restarts is not known: " + ui.OneLine(err.Error()))
+	case len(unit.Dependents) > 0:
+		f.show("systemd restarts these units along with it: " + strings.Join(unit.Dependents, ", ") + ".")
+	}
+	if len(f.pending) > 0 {
+		f.show("That also applies the earlier changes of " + strings.Join(f.pending, ", ") + ".")
+	}
+}
+
 // restart goes back to the former settings if etcd exits with the new ones.
 func (f *first) restart(ctx context.Context) error {
-	if err := f.confirm(ctx, "restart etcd"); err != nil {
-		return err
-	}
 	ctx = context.WithoutCancel(ctx) // an interruption could leave the machine without its etcd
 	if err := f.edit.Apply(ctx, f.Log); err != nil {
 		return byHand(err, f.edit.Changes)
@@ -298,6 +365,12 @@ func (f *first) updatePeerURLs(ctx context.Context) error {
 func (f *first) joinCommand() string {
 	access := f.accessTo(f.next)
 	words := []string{"twok pair join", ui.ShellWord(f.draft.advertised(clientPort)[0].String())}
+	if len(f.draft.issuedPorts()) > 0 {
+		words = append(words, "--invitation")
+	}
+	if f.draft.isIssued(clientPort) {
+		access.Client = etcdsettings.Endpoint{}
+	}
 	for _, flag := range [][2]string{
 		{"--client-ca", access.Client.CA}, {"--client-cert", access.Client.Cert},
 		{"--client-key", access.Client.Key}, {"--user", access.Account.User},

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -15,6 +16,7 @@ import (
 	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/install"
 	"twok/internal/install/etcdunit"
+	"twok/internal/notify"
 	"twok/internal/pair/agentreport"
 	"twok/internal/pair/bind"
 	"twok/internal/pair/maintain"
@@ -34,10 +36,14 @@ type second struct {
 	unitErr error
 	member  etcdapi.Member // zero until the cluster lists this machine's data
 	changes []etcdunit.Change
+
+	invitation  *invitation // nil: none was given
+	authorities authorities
+	staging     string // a directory that lasts as long as the command
 }
 
 // Join makes this machine the second member of the cluster at a client URL.
-func Join(ctx context.Context, o Options, url string) (Result, error) {
+func Join(ctx context.Context, o Options, url string) (_ Result, err error) {
 	r, err := newRun(o)
 	if err != nil {
 		return Result{}, err
@@ -46,8 +52,17 @@ func Join(ctx context.Context, o Options, url string) (Result, error) {
 	if err := s.findEtcd(ctx); err != nil {
 		return Result{}, err
 	}
+	// The installer makes its own copies of files below /tmp.
+	if s.staging, err = os.MkdirTemp("/tmp", "twok-join-"); err != nil {
+		return Result{}, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(s.staging)) }()
 	access := s.accessTo(s.etcd)
-	access.Client.URL = access.Client.WithScheme(url)
+	access.Client.URL = url
+	if err := s.readInvitation(ctx, &access); err != nil {
+		return Result{}, err
+	}
+	access.Client.URL = access.Client.WithScheme(access.Client.URL)
 	s.cluster, err = connect(ctx, access)
 	if err != nil {
 		return Result{}, err
@@ -80,8 +95,24 @@ func Join(ctx context.Context, o Options, url string) (Result, error) {
 	if err != nil {
 		return Result{}, ui.Hint(err, cmp.Or(ui.Printable(gap.Remedy), "see `twok status`"))
 	}
-	return Result{State: "The pair is protected: either member can take over.", Changes: s.changes,
-		Next: []string{"Give your clients the proxy, or both members' addresses: docs/clients.md."}}, nil
+	if err := s.endInvitation(ctx); err != nil {
+		return Result{}, fmt.Errorf("the pair is protected, but delete %s: %w", invitationKey, err)
+	}
+	return s.result()
+}
+
+func (s *second) result() (Result, error) {
+	r := Result{State: "The pair is protected: either member can take over.", Changes: s.changes}
+	own, err := install.Agent().Setting(notify.URLFlag)
+	if n := s.report.Notifications; n != nil && n.Webhook && own == "" {
+		r.Next = append(r.Next, "The first member has a notification URL, and this one lacks it, so "+
+			"nobody would hear of its takeover: "+notify.Page+".")
+	}
+	var url string
+	r.ProxyCommand, url = s.proxyCommand()
+	r.Next = append(r.Next, "A client that knows only one member fails with it. Run this on each "+
+		"machine of the pair, and point its clients to "+url+" (docs/clients.md):")
+	return r, err
 }
 
 func (s *second) findEtcd(ctx context.Context) (err error) {
@@ -89,9 +120,11 @@ func (s *second) findEtcd(ctx context.Context) (err error) {
 	switch {
 	case errors.Is(err, etcdprocess.ErrNotRunning):
 		s.unit, err = s.readUnit(ctx, s.Unit)
-		if err != nil {
+		if errors.Is(err, etcdunit.ErrNoUnit) {
 			return ui.Hint(err, "install etcd (docs/tasks/new-etcd.md), or pass its unit as --unit; "+
-				"for a container or a wrapper, see "+manualSteps)
+				"for a container, see "+manualSteps)
+		} else if err != nil {
+			return ui.Hint(err, "for a container or a wrapper, see "+manualSteps)
 		}
 		s.etcd = s.unit.Next
 	case err != nil:
@@ -103,6 +136,9 @@ func (s *second) findEtcd(ctx context.Context) (err error) {
 	}
 	return nil
 }
+
+const unreachedRemedy = "check the firewall; behind NAT, run `twok pair leave`, and pass the " +
+	"address by which the first machine reaches this one as --address"
 
 const manualSteps = page + "#without-a-systemd-unit"
 
@@ -164,7 +200,9 @@ func (s *second) joinAlone(ctx context.Context) error {
 	const initFirst = "run `twok pair init` on the first machine, and `twok status` there"
 	switch {
 	case s.member.ID == s.first().ID:
-		return ui.Hint(errors.New("this is the first member"), "run the command on the second machine")
+		return ui.Hint(errors.New("this is the first member"), "run the command on the second machine; "+
+			"if this is a clone of the first, run `systemctl stop twok-agent "+s.Unit+"` here, move "+
+			filepath.Join(s.etcd.DataDir, "member")+" away, and pass the clone's own --address")
 	case !isReachable(s.first()):
 		return ui.Hint(errors.New("the first member's peer URL is on loopback"), initFirst)
 	}
@@ -175,9 +213,12 @@ func (s *second) joinAlone(ctx context.Context) error {
 		return nil
 	}
 	offered := s.report.Offer.Arbiter
-	s.chooseToken(ctx, offered)
 	s.Stage = install.Joining
 	s.Values = map[string]string{"data-dir": s.etcd.DataDir}
+	if err := s.takeSecrets(ctx); err != nil {
+		return err
+	}
+	s.chooseToken(ctx, offered)
 	if !install.Agent().IsInstalled() { // the settings may be left from another pair
 		s.Values["arbiter"] = offered
 	}
@@ -190,7 +231,7 @@ func (s *second) joinAlone(ctx context.Context) error {
 		}
 		err := s.becomeVoter(ctx, register)
 		if err != nil && ctx.Err() == nil { // the installer's own texts are for a member of a pair
-			return ui.Hint(errors.New(err.Error()), "fix the cause, and run the same command again; "+
+			return ui.Hint(errors.New(err.Error()), "correct that, and run the same command again; "+
 				"as long as this member is a learner, the first one does not need it")
 		}
 		return err
@@ -250,8 +291,8 @@ func (s *second) bindFirst(ctx context.Context, register arbiter.Register) error
 	}
 	if offer := s.report.Offer; offer.Learner != arbiter.FormatID(s.member.ID) ||
 		offer.Unreached != "" {
-		return errors.New("the first machine does not reach this member; check the firewall: " +
-			ui.Printable(offer.Unreached))
+		return errors.New("the first machine does not reach this member: " +
+			ui.Printable(offer.Unreached) + "; " + unreachedRemedy)
 	}
 	err := bind.Single(ctx, bind.Options{Dialer: c.dialer, ClientURLs: c.Endpoints(),
 		Register: register})

@@ -1,6 +1,7 @@
 package grow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,11 +13,13 @@ import (
 
 	"twok/internal/daemon"
 	etcdapi "twok/internal/etcd/api"
+	etcdprocess "twok/internal/etcd/process"
 	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/install"
 	"twok/internal/install/etcdunit"
 	"twok/internal/install/systemd"
 	"twok/internal/pair/preflight"
+	"twok/internal/paircert"
 	"twok/internal/ui"
 )
 
@@ -42,11 +45,12 @@ func (s *second) becomeLearner(ctx context.Context) error {
 	if err := checkUnused(s.etcd.DataDir); err != nil {
 		return err
 	}
-	d, err := s.decide(ctx)
+	d, staged, err := s.decide(ctx)
 	if err != nil {
-		return ui.Hint(fmt.Errorf("nothing was changed: %w", err), "see "+page)
+		return ui.Hint(errors.New("nothing was changed: "+err.Error()),
+			cmp.Or(ui.HintOf(err), "see "+page))
 	}
-	if err := s.checkPeers(ctx); err != nil {
+	if err := s.checkPeers(ctx, staged); err != nil {
 		return err
 	}
 	edit, err := s.unit.Edit(d.changes)
@@ -57,11 +61,39 @@ func (s *second) becomeLearner(ctx context.Context) error {
 	if err := s.agree(ctx, d); err != nil || s.Print != nil {
 		return err
 	}
-	return s.startLearner(ctx, edit)
+	return s.startLearner(ctx, d, edit)
 }
 
-// decide also gives s.etcd the new settings.
-func (s *second) decide(ctx context.Context) (*draft, error) {
+// decide also gives s.etcd the new settings. staged is that etcd with the certificates that are not
+// installed yet.
+func (s *second) decide(ctx context.Context) (d *draft, staged etcdprocess.Local, err error) {
+	if d, err = s.draftBeside(ctx); err != nil {
+		return nil, staged, err
+	}
+	if s.etcd.Flags.Unsafe() || s.etcd.Flags.WALDir != "" {
+		return nil, staged, errors.New("remove --force-new-cluster, --unsafe-no-fsync, " +
+			"--pre-vote=false and --wal-dir from the settings of " + s.unit.Name)
+	}
+	err = cmp.Or(s.checkAuthorities(d), checkReadable(ctx, s.unit.User, s.etcd, d, nil))
+	if err != nil {
+		return nil, staged, err
+	}
+	dir, trial := paircert.Directory(s.staging), newDraft(d.values)
+	for _, p := range d.issuedPorts() {
+		trial.setIssuedIn(dir, p)
+	}
+	staged, err = described(s.etcd, trial)
+	if err := cmp.Or(err, s.authorities.issue(dir, d, systemd.Root)); err != nil {
+		return nil, staged, err
+	}
+	for _, p := range etcdsettings.Take(etcdsettings.Of(staged), s.access()).Problems {
+		err = errors.Join(err, errors.New(p.What+": "+p.Remedy))
+	}
+	return d, staged, errors.Join(checkFiles(s.etcd, d), checkPortsAreFree(d), err,
+		s.checkGuards(d, s.cluster.hasPasswords))
+}
+
+func (s *second) draftBeside(ctx context.Context) (*draft, error) {
 	hostname, nameErr := os.Hostname()
 	peer, err := s.peerFiles()
 	d := newDraft(s.unit.Given.Values)
@@ -78,26 +110,12 @@ func (s *second) decide(ctx context.Context) (*draft, error) {
 		return nil, err
 	}
 	s.etcd, err = described(next, d)
-	if err != nil {
-		return nil, err
-	}
-	if s.etcd.Flags.Unsafe() || s.etcd.Flags.WALDir != "" {
-		return nil, errors.New("remove --force-new-cluster, --unsafe-no-fsync, --pre-vote=false and " +
-			"--wal-dir from the settings of " + s.unit.Name)
-	}
-	if err := checkReadable(ctx, s.unit.User, s.etcd, d, nil); err != nil {
-		return nil, err
-	}
-	for _, p := range etcdsettings.Take(etcdsettings.Of(s.etcd), s.access()).Problems {
-		err = errors.Join(err, errors.New(p.What+": "+p.Remedy))
-	}
-	return d, errors.Join(checkFiles(s.etcd, d), checkPortsAreFree(d), err,
-		s.checkGuards(d, s.cluster.hasPasswords))
+	return d, err
 }
 
 // checkPeers asks the first member's peer port as this etcd will.
-func (s *second) checkPeers(ctx context.Context) error {
-	dialer, err := s.accessTo(s.etcd).Dialer(nil)
+func (s *second) checkPeers(ctx context.Context, etcd etcdprocess.Local) error {
+	dialer, err := s.accessTo(etcd).Dialer(nil)
 	if err != nil {
 		return err
 	}
@@ -122,6 +140,7 @@ func (s *second) agree(ctx context.Context, d *draft) error {
 		s.show("Stop " + s.unit.Name + ", and set its empty database aside.")
 	}
 	s.showChanges(s.changes)
+	s.showIssued(d)
 	for _, m := range s.cluster.learners {
 		s.show("Remove the unfinished learner at " + strings.Join(m.PeerURLs, ",") + ".")
 	}
@@ -146,8 +165,11 @@ func (s *second) agree(ctx context.Context, d *draft) error {
 	return s.confirm(ctx, strings.Join(questions, ", and "))
 }
 
-func (s *second) startLearner(ctx context.Context, edit *etcdunit.Edit) error {
+func (s *second) startLearner(ctx context.Context, d *draft, edit *etcdunit.Edit) error {
 	if err := s.emptyDataDir(ctx); err != nil {
+		return err
+	}
+	if err := s.authorities.issue(paircert.Installed, d, s.unit.User); err != nil {
 		return err
 	}
 	if err := edit.Apply(ctx, s.Log); err != nil {
@@ -220,7 +242,8 @@ func (s *second) awaitCopy(ctx context.Context) error {
 		shown = progress
 		if time.Since(movedAt) > s.Wait {
 			return fmt.Errorf("the learner has received nothing for %v: check etcd's log, and that the "+
-				"first machine reaches %s", s.Wait, strings.Join(s.etcd.Flags.PeerURLs, ","))
+				"first machine reaches %s; %s", s.Wait, strings.Join(s.etcd.Flags.PeerURLs, ","),
+				unreachedRemedy)
 		}
 		if !daemon.Sleep(ctx, 500*time.Millisecond) {
 			return ctx.Err()

@@ -16,18 +16,45 @@ import (
 	"twok/internal/certfile"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/install/systemd"
+	"twok/internal/paircert"
 )
 
 // This file holds a draft against this machine's addresses and files.
 
-// findAddress prefers what etcd advertises or listens on, then a name in its certificates, and then
-// the address from which this machine would reach the other host.
+// findAddress also notes the names that lead to loopback here, as Debian's /etc/hosts has the
+// machine's own.
 func findAddress(ctx context.Context, given string, etcd etcdprocess.Local, d *draft,
 	other string) address {
-	if given != "" {
-		return address{given, ownIP(ctx, given), true}
+	at := chooseAddress(ctx, given, etcd, d, other)
+	hosts := []string{at.host}
+	for _, u := range slices.Concat(d.advertised(peerPort), d.advertised(clientPort)) {
+		hosts = append(hosts, u.Hostname())
 	}
+	at.loopbacks = map[string]string{}
+	for _, host := range hosts {
+		ips := lookUp(ctx, host)
+		if i := slices.IndexFunc(ips, net.IP.IsLoopback); i >= 0 {
+			at.loopbacks[host] = ips[i].String()
+		}
+	}
+	return at
+}
+
+// chooseAddress prefers what etcd advertises or listens on, then a name in its certificates, and
+// then the address from which this machine would reach the other host.
+func chooseAddress(ctx context.Context, given string, etcd etcdprocess.Local, d *draft,
+	other string) address {
 	routed := sourceTowards(ctx, other)
+	ipOf := func(host string) string {
+		ip := ownIP(ctx, host)
+		if ip == "" && slices.ContainsFunc(lookUp(ctx, host), net.IP.IsLoopback) && !isLoopback(host) {
+			return routed // it is this machine's own name
+		}
+		return ip
+	}
+	if given != "" {
+		return address{host: given, ip: ipOf(given), isGiven: true}
+	}
 	for _, u := range slices.Concat(d.advertised(peerPort), d.advertised(clientPort),
 		d.listeners(peerPort), d.listeners(clientPort)) {
 		if !isLocal(u) && !isWildcard(u) {
@@ -48,20 +75,24 @@ func findAddress(ctx context.Context, given string, etcd etcdprocess.Local, d *d
 	}
 	for _, host := range hosts {
 		lacksHost := func(c *x509.Certificate) bool { return c.VerifyHostname(host) != nil }
-		if ip := ownIP(ctx, host); ip != "" && !slices.ContainsFunc(leaves, lacksHost) {
+		if ip := ipOf(host); ip != "" && !slices.ContainsFunc(leaves, lacksHost) {
 			return address{host: host, ip: ip}
 		}
 	}
 	return address{host: routed, ip: routed}
 }
 
-// ownIP is an address of the host that this machine has, other than on loopback, or empty.
-func ownIP(ctx context.Context, host string) string {
+func lookUp(ctx context.Context, host string) []net.IP {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	ips, _ := net.DefaultResolver.LookupIP(ctx, "ip", host) // an unknown host has none
+	return ips
+}
+
+// ownIP is an address of the host that this machine has, other than on loopback, or empty.
+func ownIP(ctx context.Context, host string) string {
 	own, _ := net.InterfaceAddrs()
-	for _, ip := range ips {
+	for _, ip := range lookUp(ctx, host) {
 		for _, a := range own {
 			if n, ok := a.(*net.IPNet); ok && n.IP.Equal(ip) && ip.IsGlobalUnicast() {
 				return ip.String()
@@ -83,9 +114,8 @@ func sourceTowards(ctx context.Context, host string) string {
 
 // checkPortsAreFree tries the listeners that are new.
 func checkPortsAreFree(d *draft) (err error) {
-	for _, p := range d.opened {
-		all := d.listeners(p)
-		l, listenErr := net.Listen("tcp", all[len(all)-1].Host)
+	for _, u := range d.bound {
+		l, listenErr := net.Listen("tcp", u.Host)
 		if listenErr == nil {
 			listenErr = l.Close()
 		}
@@ -101,7 +131,7 @@ func checkFiles(etcd etcdprocess.Local, d *draft) (err error) {
 		if p == peerPort {
 			files = etcd.Flags.PeerTLS
 		}
-		if files.Cert == "" {
+		if files.Cert == "" || d.isIssued(p) {
 			continue
 		}
 		pair, certErr := certfile.KeyPair(etcd.Path(files.Cert), etcd.Path(files.Key))
@@ -147,10 +177,11 @@ func checkCertificate(c *x509.Certificate, urls []*url.URL, asClient bool, now t
 func checkReadable(ctx context.Context, user systemd.Account, etcd etcdprocess.Local, d *draft,
 	running map[string]string) (err error) {
 	for _, flag := range d.differsFrom(running) {
-		if !strings.HasSuffix(flag, "-file") || d.values[flag] == "" {
+		file := d.values[flag]
+		if !strings.HasSuffix(flag, "-file") || file == "" || paircert.Installed.Holds(file) {
 			continue
 		}
-		path := etcd.Path(d.values[flag])
+		path := etcd.Path(file)
 		_, fileErr := os.Stat(path)
 		if fileErr == nil && strings.HasSuffix(flag, "ca-file") {
 			_, fileErr = certfile.NewAuthorities(path, nil)

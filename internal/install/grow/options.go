@@ -28,7 +28,9 @@ type Options struct {
 	Insecure bool   // a port may be opened that does not authenticate its clients
 	// AskToken is used if there is no JoinToken, and nothing else leads to the arbiter.
 	AskToken func(context.Context) (string, error)
-	Print    io.Writer // not nil: the plan goes there, and nothing is changed
+	// AskInvitation is nil if Join has none.
+	AskInvitation func(context.Context) (string, error)
+	Print         io.Writer // not nil: the plan goes there, and nothing is changed
 }
 
 // Result is what a command did, and what --json prints.
@@ -38,6 +40,10 @@ type Result struct {
 	Next    []string          `json:"next,omitempty"`
 	// Command is what to run on the second machine.
 	Command string `json:"command,omitempty"`
+	// Invitation is the secret that Command asks for, if twok issues the certificates.
+	Invitation string `json:"invitation,omitempty"`
+	// ProxyCommand gives the clients of a machine both members.
+	ProxyCommand string `json:"proxy_command,omitempty"`
 }
 
 // run is what all commands have.
@@ -57,10 +63,15 @@ func newRun(o Options) (*run, error) {
 
 // setting is one of the agent's, as given or else as installed.
 func (r *run) setting(name string) string {
-	if s := r.Settings.Named(name); s != nil && s.IsSet() {
-		return s.Text()
+	if r.isGiven(name) {
+		return r.Settings.Named(name).Text()
 	}
-	return r.stored.Get(install.Agent().Variable(name))
+	return cmp.Or(r.Values[name], r.stored.Get(install.Agent().Variable(name)))
+}
+
+func (r *run) isGiven(name string) bool {
+	s := r.Settings.Named(name)
+	return s != nil && s.IsSet()
 }
 
 func (r *run) access() etcdsettings.Access {
@@ -107,7 +118,7 @@ func (r *run) showChanges(changes []etcdunit.Change) {
 			r.show("Set in " + c.File + ":")
 		}
 		file = c.File
-		r.show("  " + c.Flag + ": " + c.Value)
+		r.show("  " + c.Flag + ": " + cmp.Or(c.Value, "(removed)"))
 	}
 }
 

@@ -1,12 +1,15 @@
 package grow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"twok/arbiter"
@@ -19,6 +22,7 @@ import (
 	"twok/internal/pair/member"
 	"twok/internal/pair/statefile"
 	pairtoken "twok/internal/pair/token"
+	"twok/internal/paircert"
 	"twok/internal/ui"
 	"twok/walsurgery"
 )
@@ -40,10 +44,19 @@ func Leave(ctx context.Context, o Options) (Result, error) {
 	}
 	// A client's unit may start even a disabled etcd, which must not found a cluster at this address.
 	d := newDraft(s.unit.Given.Values)
-	d.set("initial-cluster-state", "existing")
+	d.set(clusterState, "existing")
+	joinOnly, err := s.unit.Edit(d.changes)
+	if err != nil {
+		return Result{}, byHand(err, d.changes)
+	}
+	d.withdrawIssued()
 	edit, err := s.unit.Edit(d.changes)
 	if err != nil {
 		return Result{}, byHand(err, d.changes)
+	}
+	proxyNeedsFiles, err := proxyUsesIssued()
+	if err != nil {
+		return Result{}, err
 	}
 	s.show("Let the other member lead alone. Clients that know only this member lose etcd.")
 	s.show("Stop and disable " + s.unit.Name + ", remove the agent, and set the data aside.")
@@ -59,15 +72,22 @@ func Leave(ctx context.Context, o Options) (Result, error) {
 	if err := systemd.Disable(ctx, s.Log, s.unit.Name); err != nil {
 		return Result{}, err
 	}
-	if err := edit.Apply(ctx, s.Log); err != nil {
-		return Result{}, byHand(err, d.changes)
+	if err := joinOnly.Apply(ctx, s.Log); err != nil {
+		return Result{}, byHand(err, joinOnly.Changes)
 	}
 	if err := s.removeAgent(ctx); err != nil {
 		return Result{}, err
 	}
+	// The data goes before the certificates, without which a second run could not step down.
+	if err := setAside(s.etcd.DataDir, "left", s.Log); err != nil {
+		return Result{}, err
+	}
+	if err := edit.Apply(ctx, s.Log); err != nil {
+		return Result{}, byHand(err, d.changes)
+	}
 	return Result{State: "This member has left. No data was deleted.", Next: []string{"Run `twok " +
 			"pair remove` on the other machine, or `twok pair init` there to add another member."}},
-		setAside(s.etcd.DataDir, "left", s.Log)
+		paircert.Installed.Remove(proxyNeedsFiles)
 }
 
 // stepDown returns when the other member does not need this one.
@@ -116,7 +136,7 @@ func (s *second) drain(ctx context.Context, d *etcdapi.Dialer, urls []string, id
 		if err != nil {
 			return err
 		}
-		order := maintain.Drain{Register: register, Dialer: d, Endpoints: urls, By: "twok pair leave",
+		order := maintain.Drain{Register: register, Dialer: d, Endpoints: urls, By: maintain.ByLeave,
 			Timeout: callTimeout, Wait: s.Wait,
 			OnStep: func(text string) { fmt.Fprintln(s.Log, ui.Printable(text)) }}
 		_, err = order.Run(ctx, rec, arbiter.FormatID(id)) // the member list shows the outcome
@@ -124,8 +144,8 @@ func (s *second) drain(ctx context.Context, d *etcdapi.Dialer, urls []string, id
 	})
 }
 
-// Remove leaves the only voter as a single etcd without twok. etcd keeps running, and keeps its
-// addresses, because clients may use them by now.
+// Remove leaves the only voter as a single etcd without twok. etcd keeps its addresses, because
+// clients may use them by now, unless twok's certificates protect them.
 func Remove(ctx context.Context, o Options) (Result, error) {
 	r, err := newRun(o)
 	if err != nil {
@@ -150,42 +170,102 @@ func Remove(ctx context.Context, o Options) (Result, error) {
 	if r.setting("arbiter") == "" {
 		return Result{State: "This etcd has no agent, so nothing was changed."}, nil
 	}
+	f := &first{run: r, etcd: etcd, member: c.voters[0]}
+	if err := f.planWithdrawal(ctx); err != nil {
+		return Result{}, err
+	}
 	err = install.WithArbiter(ctx, r.Options.Options, func(register arbiter.Register) error {
-		return r.unbind(ctx, c, register)
+		return f.unbind(ctx, c, register)
 	})
 	if err != nil || r.Print != nil {
 		return Result{}, err
 	}
-	return Result{State: "etcd has one member again, and no agent."},
-		os.RemoveAll(filepath.Join(etcd.DataDir, statefile.Name))
+	c.Close() // an open connection would delay etcd's stop
+	err = errors.Join(os.RemoveAll(filepath.Join(etcd.DataDir, statefile.Name)), f.withdraw(ctx))
+	return Result{State: "etcd has one member again, and no agent."}, err
 }
 
-func (r *run) unbind(ctx context.Context, c *cluster, register arbiter.Register) error {
+// planWithdrawal leaves f.draft nil if this machine has no certificates from twok.
+func (f *first) planWithdrawal(ctx context.Context) error {
+	if _, err := os.Stat(string(paircert.Installed)); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	running, runningErr := f.etcd.Given()
+	unit, err := f.unitOf(ctx, f.etcd)
+	if err := cmp.Or(runningErr, err); err != nil {
+		return fmt.Errorf("twok cannot take its certificates from this etcd: %w", err)
+	}
+	f.draft = newDraft(unit.Given.Values)
+	f.draft.withdrawIssued()
+	f.restarts = len(f.draft.changes) > 0 || len(newDraft(running.Values).issuedPorts()) > 0
+	if f.next, err = described(f.etcd, f.draft); err != nil {
+		return err
+	}
+	f.edit, err = unit.Edit(f.draft.changes)
+	return byHand(err, f.draft.changes)
+}
+
+func (f *first) withdraw(ctx context.Context) error {
+	if f.draft == nil {
+		return nil
+	}
+	if f.restarts {
+		if err := f.restart(ctx); err != nil {
+			return err
+		}
+	}
+	usesIssued, err := proxyUsesIssued()
+	if usesIssued {
+		err = f.pointProxyTo(ctx, f.accessTo(f.next).Client.URL)
+	}
+	if err := errors.Join(err, f.updatePeerURLs(ctx)); err != nil {
+		return err
+	}
+	return paircert.Installed.Remove(false)
+}
+
+// agreeToRemoval shows the plan, and asks about what a person may not expect.
+func (f *first) agreeToRemoval(ctx context.Context, rec arbiter.Record) error {
+	var questions []string
+	f.show("Remove any learner, the agent, the pair token and the record.")
+	if hasLeft := rec.Drain && !rec.HandOver; rec.ID != "" && !hasLeft {
+		f.show("The other member was not drained. If its agent comes back, it may rejoin, and then " +
+			"this etcd stops writing whenever that member is down.")
+		questions = append(questions, "treat the other machine as gone for good")
+	}
+	if f.restarts {
+		f.showChanges(f.edit.Changes)
+		f.show("Delete twok's certificates. Clients on other machines that use them lose etcd.")
+		f.showRestart(ctx)
+		questions = append(questions, "restart etcd without them")
+	}
+	if len(questions) == 0 {
+		return nil
+	}
+	return f.confirm(ctx, strings.Join(questions, ", and "))
+}
+
+func (f *first) unbind(ctx context.Context, c *cluster, register arbiter.Register) error {
 	rec, _, err := c.readRecord(ctx, register)
 	if err != nil {
 		return err
 	}
-	r.show("Remove any learner, the agent, the pair token and the record. etcd keeps running.")
-	if hasLeft := rec.Drain && !rec.HandOver; rec.ID != "" && !hasLeft {
-		r.show("The other member was not drained. If its agent comes back, it may rejoin, and then " +
-			"this etcd stops writing whenever that member is down.")
-		if err := r.confirm(ctx, "treat the other machine as gone for good"); err != nil {
-			return err
-		}
+	if err := f.agreeToRemoval(ctx, rec); err != nil {
+		return err
 	}
-	if r.Print != nil {
+	if f.Print != nil {
 		return nil
 	}
 	if err := c.removeLearners(ctx); err != nil {
 		return err
 	}
-	if err := r.removeAgent(ctx); err != nil {
+	if err := f.removeAgent(ctx); err != nil {
 		return err
 	}
 	// The token goes first, because no later agent accepts a token without its record (P3).
 	ctx, cancel := context.WithTimeout(ctx, 4*callTimeout)
 	defer cancel()
-	for _, key := range []string{pairtoken.Key, digest.Key, etcdapi.NudgeKey} {
+	for _, key := range []string{pairtoken.Key, digest.Key, etcdapi.NudgeKey, invitationKey} {
 		if _, err := c.Delete(ctx, key); err != nil {
 			return fmt.Errorf("delete %s: %w", key, err)
 		}

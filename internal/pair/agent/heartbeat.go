@@ -23,7 +23,7 @@ func (a *Agent) runHeartbeat(ctx context.Context) {
 			continue
 		}
 		wait = cfg.HeartbeatURLInterval
-		if err := hook.Get(ctx); err != nil && ctx.Err() == nil {
+		if _, err := hook.Get(ctx); err != nil && ctx.Err() == nil {
 			a.warnAtTimes("the heartbeat failed and will be retried", err)
 			wait = min(wait, heartbeatRetry)
 		}

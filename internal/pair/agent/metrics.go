@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"twok/internal/daemon"
+	"twok/internal/notify"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/observe"
 	"twok/internal/pair/preflight"
@@ -39,6 +40,12 @@ var (
 	_ = statusGauge("twok_lost_writes", "",
 		"1 while writes of this member may be lost, and nobody has acknowledged that",
 		func(st *Status, emit emitFunc) { emit(daemon.Truth(st.LostWrites.Is())) })
+	_ = statusGauge("twok_notifications_undelivered", "", notify.UndeliveredHelp,
+		func(st *Status, emit emitFunc) {
+			if n := st.Notifications; n != nil && n.Webhook {
+				emit(float64(n.Undelivered))
+			}
+		})
 	_ = statusGauge("twok_slow", "cause",
 		"1 while this member's `disk`, `process`, `network` or `link` delays writes; otherwise 0",
 		func(st *Status, emit emitFunc) {

@@ -24,10 +24,12 @@ const newsInterval = time.Second
 type newsDesk struct {
 	role news.Role // as last logged; only the loop uses it
 	// takeover stays until the notifier takes it, because a member may be alone only for a moment.
-	takeover         atomic.Pointer[news.Takeover]
-	credentials      atomic.Pointer[[]news.Credential]
-	notified         atomic.Bool // see agentreport.Report
-	wasPair, inDrain atomic.Bool // see news.View
+	takeover    atomic.Pointer[news.Takeover]
+	credentials atomic.Pointer[[]news.Credential]
+	writer      atomic.Pointer[news.Writer]
+	delivery    atomic.Pointer[agentreport.Notifications]
+	notified    atomic.Bool // see agentreport.Report
+	wasPair     atomic.Bool // see news.View
 }
 
 // noteRole is called after each step.
@@ -36,7 +38,7 @@ func (a *Agent) noteRole(s *failover.State, st *Status) {
 		return
 	}
 	a.news.wasPair.Store(news.WasPair(s))
-	a.news.inDrain.Store(news.InDrain(s))
+	a.news.writer.Store(new(news.WriterOf(s)))
 	if t := news.TakeoverOf(s); t.ID != "" {
 		a.news.takeover.Store(new(t))
 	}
@@ -58,25 +60,52 @@ func (a *Agent) runNotifier(ctx context.Context) {
 	outbox := notify.NewOutbox(hook, a.log)
 	keeper := keepTold(&toldFile{dataDir: a.cfg().DataDir}, a.warnAtTimes)
 	defer keeper.close()
-	stored := keeper.stored()
-	for _, m := range stored.Pending {
-		outbox.Add(m)
+	var state news.State
+	// Nothing is saved before the earlier state is read, however long a slow disk takes for that.
+	isLoaded := false
+	load := func(patience time.Duration) {
+		if stored, ok := keeper.stored(patience); ok {
+			isLoaded = true
+			state.Told = state.After(stored.Told)
+			for _, m := range stored.Pending {
+				outbox.Add(m)
+			}
+		}
 	}
-	state := news.State{Told: stored.Told}
-	save := func() { keeper.offer(toldState{state.Told, outbox.Pending()}) }
+	save := func() {
+		if isLoaded {
+			keeper.offer(toldState{state.Told, outbox.Pending()})
+		}
+	}
+	a.news.delivery.Store(new(a.notifications(outbox)))
+	load(toldTimeout)
 	var sending sync.WaitGroup
 	sending.Go(func() { outbox.Run(ctx) })
 	for daemon.Sleep(ctx, newsInterval) {
+		load(0)
 		state = a.stepNews(ctx, state, outbox)
-		notified := state.Unprotected && len(outbox.Pending()) == 0
-		before := a.news.notified.Swap(notified)
-		if before != notified {
+		isSent := len(outbox.Pending()) == 0
+		state.Told = state.Without(outbox.TakeDropped())
+		notified, delivery := state.Unprotected && !state.Unheard && isSent, a.notifications(outbox)
+		wasNotified, before := a.news.notified.Swap(notified), a.news.delivery.Swap(&delivery)
+		if wasNotified != notified || before == nil || *before != delivery {
 			a.requestReport()
 		}
 		save()
 	}
 	sending.Wait()
+	state.Told = state.Without(outbox.TakeDropped())
 	save()
+}
+
+// notifications is the part of the status that says whether people hear of this member.
+func (a *Agent) notifications(outbox *notify.Outbox) agentreport.Notifications {
+	n := agentreport.Notifications{Webhook: a.cfg().NotifyURLFile != "",
+		Heartbeat: a.cfg().HeartbeatURLFile != ""}
+	if d := outbox.Delivery(); n.Webhook {
+		n.Undelivered, n.Error = d.Undelivered, d.Error
+	}
+	return n
 }
 
 func (a *Agent) stepNews(ctx context.Context, s news.State, outbox *notify.Outbox) news.State {
@@ -102,7 +131,10 @@ func (a *Agent) stepNews(ctx context.Context, s news.State, outbox *notify.Outbo
 func (a *Agent) newsView(ctx context.Context) news.View {
 	st := a.Status()
 	v := news.View{Now: time.Now(), After: a.cfg().NotifyAfter, Name: st.Name, Own: st.Report(),
-		HandOver: st.facts.handOver, WasPair: a.news.wasPair.Load(), InDrain: a.news.inDrain.Load()}
+		HandOver: st.facts.handOver, IsBack: st.facts.comingBack, WasPair: a.news.wasPair.Load()}
+	if writer := a.news.writer.Load(); writer != nil {
+		v.Writer = *writer
+	}
 	if credentials := a.news.credentials.Load(); credentials != nil {
 		v.Credentials = *credentials
 	}
@@ -144,7 +176,7 @@ func (c Config) urlProblems() (problems []etcdsettings.Problem) {
 		}
 		if err := notify.CheckFile(file); err != nil {
 			problems = append(problems, etcdsettings.Problem{What: "a URL cannot be used: " + err.Error(),
-				Remedy: "correct that file, and let the agent's user read it: docs/tasks/notifications.md"})
+				Remedy: "correct that file, and let the agent's user read it: " + notify.Page})
 		}
 	}
 	return problems

@@ -32,13 +32,17 @@ func keepTold(store toldStore, warn func(string, error)) toldKeeper {
 	return k
 }
 
-// stored is called once. It returns an empty state if the disk hangs.
-func (k toldKeeper) stored() (s toldState) {
+// stored succeeds once, when the disk has responded.
+func (k toldKeeper) stored(patience time.Duration) (s toldState, ok bool) {
+	if len(k.loaded) > 0 {
+		return <-k.loaded, true
+	}
 	select {
 	case s = <-k.loaded:
-	case <-time.After(toldTimeout):
+		return s, true
+	case <-time.After(patience):
+		return s, false
 	}
-	return s
 }
 
 // offer replaces a state that is not saved yet, and never waits.

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"twok/internal/pair/news"
 )
@@ -47,4 +48,25 @@ func TestMissingToldFileIsRewritten(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+}
+
+type slowToldStore struct{ hungToldStore }
+
+func (slowToldStore) load() (toldState, error) {
+	time.Sleep(time.Minute)
+	return toldState{Told: news.Told{Open: true}}, nil
+}
+
+func TestStateOfASlowDiskArrivesLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := keepTold(slowToldStore{}, func(string, error) {})
+		defer k.close()
+		if _, isLoaded := k.stored(toldTimeout); isLoaded {
+			t.Error("an empty state counts as the stored one")
+		}
+		time.Sleep(time.Minute)
+		if s, isLoaded := k.stored(0); !isLoaded || !s.Open {
+			t.Errorf("%+v, %t", s, isLoaded)
+		}
+	})
 }

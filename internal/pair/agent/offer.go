@@ -99,7 +99,7 @@ func (a *Agent) unreachedPort(ctx context.Context, m etcdapi.Member) string {
 	urls := m.PeerURLs
 	_, _, err := etcdapi.First(ctx, urls, d.ServerVersion)
 	if err == nil {
-		urls = m.ClientURLs
+		urls = etcdapi.Remote(m.ClientURLs)
 		_, _, err = etcdapi.First(ctx, urls, func(ctx context.Context, url string) (bool, error) {
 			return true, preflight.ProbePort(ctx, etcdapi.WithRoots(d.ClientTLS, d.ClientRoots), url)
 		})

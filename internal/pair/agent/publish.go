@@ -14,6 +14,7 @@ import (
 	"twok/internal/daemon"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
+	"twok/internal/pair/news"
 	"twok/internal/pair/preflight"
 	"twok/internal/pair/statefile"
 	pairtoken "twok/internal/pair/token"
@@ -168,9 +169,6 @@ func (a *Agent) saveFencedAsNew(s *failover.State) {
 	}
 }
 
-// confirmationTimeout is how long a living survivor needs at most for its next confirmation (P10).
-const confirmationTimeout = 90 * time.Second
-
 // survivorLiveness is what a drained member's agent has last seen of the member that stays. It
 // changes only what the status says. Only the loop uses it.
 type survivorLiveness struct {
@@ -201,7 +199,7 @@ func (v *survivorLiveness) isLost(f *statusFacts, s *failover.State, now time.Ti
 		v.confirmed = now
 	}
 	v.index = s.Rec.Confirmed.Index
-	return now.Sub(v.listed) > timeout && now.Sub(v.confirmed) > confirmationTimeout
+	return now.Sub(v.listed) > timeout && now.Sub(v.confirmed) > news.ConfirmationTimeout
 }
 
 // detectRestore keeps Status.Restored. That decides nothing: it lets `twok status` explain why the

@@ -58,6 +58,8 @@ type Status struct {
 	// BinaryReplaced says that the agent's next start runs another binary, as after an upgrade.
 	BinaryReplaced bool `json:"binary_replaced,omitempty"`
 
+	Notifications *agentreport.Notifications `json:"notifications,omitempty"`
+
 	Reload daemon.Reload `json:"reload,omitzero"`
 
 	Checks   []check.Result `json:"checks"`
@@ -189,6 +191,7 @@ func (a *Agent) Status() Status {
 	st.Version = release.Version
 	st.BinaryReplaced = a.binaryReplaced.Load()
 	st.notified = a.news.notified.Load()
+	st.Notifications = a.news.delivery.Load()
 	if lost := a.lostWrites.shown.Load(); lost != nil {
 		st.LostWrites = *lost
 	}

@@ -12,6 +12,7 @@ import (
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/agentreport"
 	"twok/internal/pair/failover"
+	"twok/internal/pair/maintain"
 	"twok/internal/pair/observe"
 	"twok/internal/pair/preflight"
 	"twok/internal/ui"
@@ -41,6 +42,7 @@ type statusFacts struct {
 	recordLost     failover.Reason // why the store has no record that these data could use, or None
 	drainFlag      bool            // of the record
 	handOver       bool            // likewise
+	hasLeft        bool            // likewise: the drained member is gone for good
 	comingBack     bool            // this member has handed over, and was started again
 	heldBack       bool            // see heldBack
 	locked         bool            // the agent holds the locks that keep etcd from running
@@ -72,6 +74,7 @@ func factsOf(s *failover.State, p etcdprocess.Process, now time.Time) statusFact
 	f := statusFacts{phase: s.Phase, recordReadable: s.RecStatus == failover.Readable, etcd: p,
 		drainFlag: s.Rec.Drain, handOver: s.Rec.HandOver, heldBack: heldBack(s), locked: s.Locked}
 	f.armed, f.why = s.Armed()
+	f.hasLeft = maintain.HasLeft(s.Rec)
 	f.recordLost = s.RecordLost()
 	f.survivorServes = s.List.OK
 	f.single = s.IsSingle()
@@ -290,6 +293,9 @@ func (f *statusFacts) planned() verdict {
 	v := f.with(failover.Drained, "")
 	if f.handOver {
 		v = f.with(failover.HandedOver, "")
+	}
+	if f.hasLeft && f.phase == failover.Alone {
+		v.remedy = maintain.AfterLeave
 	}
 	if f.comingBack {
 		v.remedy = "wait: this member has restarted and is rejoining"

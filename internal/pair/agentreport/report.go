@@ -53,7 +53,17 @@ type Report struct {
 	Stuck        Stuck      `json:"stuck,omitzero"`
 	LostWrites   LostWrites `json:"lost_writes,omitzero"`
 
+	Notifications *Notifications `json:"notifications,omitempty"` // nil: the agent does not say
+
 	Offer *Offer `json:"offer,omitempty"`
+}
+
+// Notifications says which URLs an agent has, and whether its messages arrive.
+type Notifications struct {
+	Webhook     bool   `json:"webhook"`
+	Heartbeat   bool   `json:"heartbeat"`
+	Undelivered int    `json:"undelivered,omitempty"` // as in notify.Delivery
+	Error       string `json:"error,omitempty"`
 }
 
 // LostWrites says that a member has writes which the survivor lacks, and that nobody has
@@ -156,5 +166,6 @@ func outdated(old, now Report, withDetails bool) bool {
 		old.Remedy != now.Remedy || old.Weight != now.Weight || old.LastTakeover != now.LastTakeover ||
 		old.Paused != now.Paused || old.Drain != now.Drain || old.LostWrites != now.LostWrites ||
 		old.Impaired != now.Impaired || !reflect.DeepEqual(old.Offer, now.Offer) ||
+		!reflect.DeepEqual(old.Notifications, now.Notifications) ||
 		old.Stuck.Is() != now.Stuck.Is() || !slices.EqualFunc(old.Checks, now.Checks, same)
 }

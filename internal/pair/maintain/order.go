@@ -20,6 +20,18 @@ const pollInterval = 200 * time.Millisecond
 // drainNote stands in the record's note, between the member's name and who gave the order.
 const drainNote = " was drained by "
 
+// ByLeave is Drain.By for a member that leaves for good.
+const ByLeave = "twok pair leave"
+
+// HasLeft says whether the record's drain is of that kind.
+func HasLeft(rec arbiter.Record) bool {
+	return rec.Drain && strings.HasSuffix(rec.Note, drainNote+ByLeave)
+}
+
+// AfterLeave is what a person can do then.
+const AfterLeave = "the other member has left for good: `twok pair init` here invites a new one, " +
+	"and `twok pair remove` goes back to a single etcd"
+
 // Drain orders a drain in the record, and waits while the agents carry it out.
 type Drain struct {
 	Register  arbiter.Register

@@ -9,5 +9,6 @@
 //     it sees that the first message was delivered. So a partition gives two messages, never none.
 //  4. An agent that has reported a problem also reports its end, once. Nobody else does.
 //  5. A cluster that has never been a whole pair has not lost its protection.
-//  6. [Told] outlives the process, so that a restart repeats nothing. The timers start again.
+//  6. Each agent that sees no sign of a writer reports that, and repeats it until it sees one.
+//  7. [Told] outlives the process, so that a restart repeats nothing. The timers start again.
 package news

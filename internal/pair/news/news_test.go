@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"twok/arbiter"
+	"twok/internal/notify"
 	"twok/internal/pair/agentreport"
 	"twok/internal/pair/failover"
 )
@@ -40,7 +41,7 @@ func play(spans []span) string {
 		for range span.seconds {
 			v := View{Now: epoch.Add(time.Duration(second) * time.Second), After: time.Minute,
 				Own:   agentreport.Report{Armed: true, Role: "leading"},
-				Other: &agentreport.Report{Armed: true}}
+				Other: &agentreport.Report{Armed: true}, Writer: Writer{IsSeen: true}}
 			for _, change := range span.changes {
 				change(&v)
 			}
@@ -85,9 +86,28 @@ func TestStep(t *testing.T) {
 	}
 	check("never protected", "", lasts(1000, noAgent), fine)
 	check("restored", "unprotected@61", lasts(100, noAgent, func(v *View) { v.WasPair = true }))
-	check("a boot after a drain", "", fine, lasts(9, alone, drain), restart, lasts(400, barred), fine)
-	check("a drain that only the record shows", "unprotected@1001",
-		fine, restart, lasts(1000, barred, func(v *View) { v.InDrain = true }))
+	// The other member leads alone, and this one sees only its confirmations, or the last of them.
+	out := func(reason string, confirms bool) func(*View) {
+		return func(v *View) {
+			unarmed("fenced", reason)(v)
+			v.Writer = Writer{ConfirmedAt: 1}
+			if confirms {
+				v.Writer.ConfirmedAt = v.Now.Unix() / 60
+			}
+		}
+	}
+	check("stuck after a hand-over", "unprotected@171 protected@514",
+		fine, lasts(10, alone, drain, handOver), restart, lasts(400, barred), fine)
+	check("back, and the record still has the hand-over", "unprotected@191", fine, restart,
+		lasts(400, out("handed-over", true), drain, handOver, func(v *View) { v.IsBack = true }))
+	check("a partition", "unprotected@190", fine, lasts(2000, out("stopped-on-loss", true)))
+	check("the survivor is lost too", "no-writes@191 no-writes@1091 writes-resumed@1100 protected@1104",
+		fine, restart, lasts(1000, out("stopped-on-loss", false)), fine)
+	check("a restart in an outage", "no-writes@191 no-writes@391", fine, restart,
+		lasts(200, out("stopped-on-loss", false)), restart, lasts(200, out("stopped-on-loss", false)))
+	check("nobody may claim", "no-writes@160", fine,
+		lasts(200, unarmed("leaderless", "arbiter-unavailable"), func(v *View) { v.Writer = Writer{} }))
+	check("an alarm", "no-writes@160", fine, lasts(200, unarmed("leading", "etcd-alarm")))
 	check("a short loss", "", fine, lasts(60, noAgent), fine)
 	check("a long loss", "unprotected@160 protected@304", fine, lasts(200, noAgent), fine)
 	check("an outdated report", "unprotected@160", fine, lasts(200, stale))
@@ -100,15 +120,14 @@ func TestStep(t *testing.T) {
 	check("restarts", "took-over@100 unprotected@160 protected@305", fine, lasts(100, alone, took),
 		restart, lasts(100, alone, took), restart, fine, restart, fine)
 	check("a restart before the message", "unprotected@161", fine, restart, lasts(100, noAgent))
-	check("a slow reboot", "", fine, lasts(400, alone, drain, handOver), lasts(400, alone), fine)
+	check("a slow reboot", "", fine, lasts(800, alone, drain, handOver), lasts(50, alone), fine)
 	check("no return", "unprotected@1000", fine, lasts(2000, alone, drain, handOver))
-	check("a drain", "", fine, lasts(9000, alone, drain), lasts(400, alone), fine)
+	check("a drain", "", fine, lasts(9000, alone, drain), lasts(50, alone), fine)
 	check("a forgotten pause", "unprotected@86500", fine, lasts(day+9, barred, paused))
 	check("a fault after a pause", "unprotected@360",
 		fine, lasts(100, barred, paused), fine, lasts(100, barred))
-	check("the survivor is lost in a drain", "unprotected@390", fine,
-		lasts(200, unarmed("fenced", "drained"), drain),
-		lasts(200, unarmed("fenced", "survivor-silent"), drain))
+	check("the survivor is lost in a drain", "unprotected@390 no-writes@391", fine,
+		lasts(200, out("drained", true), drain), lasts(200, out("survivor-silent", false), drain))
 	check("lost writes", "lost-writes@100 protected@304",
 		fine, lasts(100, lost), restart, lasts(100, lost), fine)
 	check("a SAS", "credential-expires@0 credential-expires@50 credential-expires@86450",
@@ -214,4 +233,14 @@ func TestWasPair(t *testing.T) {
 	s.Tok = failover.Token{}
 	s.Rec.WholeGeneration = 2
 	check("a whole note", true)
+}
+
+func TestGivenUpIsNotTold(t *testing.T) {
+	told := Told{Unprotected: true}
+	if told.Without([]notify.Event{notify.TookOver}).Unheard || !told.Without([]notify.Event{notify.Unprotected}).Without(nil).Unheard {
+		t.Error("only the message of the loss counts, and that is remembered")
+	}
+	if (Told{Unheard: true}).Without(nil).Unheard {
+		t.Error("it outlasts the loss")
+	}
 }

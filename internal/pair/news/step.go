@@ -1,6 +1,8 @@
 package news
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"twok/internal/notify"
@@ -12,22 +14,54 @@ const (
 	maintenanceLimit = 24 * time.Hour
 	// settleTime is how long protection has to last, so that a flapping pair is one problem.
 	settleTime = 5 * time.Second
+	// repeatAfter is the time between two messages of one outage.
+	repeatAfter = 15 * time.Minute
 )
+
+// ConfirmationTimeout is how long a living survivor needs at most for its next confirmation. It
+// confirms once a minute (P10); the rest is for a slow store.
+const ConfirmationTimeout = 90 * time.Second
 
 // Told is what an agent has reported. Its JSON is stored.
 type Told struct {
 	WasProtected bool `json:"was_protected,omitempty"` // see invariant 5
-	// Planned stays set until the pair is protected, because a reboot and the rejoin are part of the
-	// work.
-	Planned bool `json:"planned,omitempty"`
 	// Open says that a message awaits its "protected again".
 	Open bool `json:"open,omitempty"`
 	// Unprotected says that the present loss of protection was reported. It implies Open.
-	Unprotected bool               `json:"unprotected,omitempty"`
+	Unprotected bool `json:"unprotected,omitempty"`
+	// Unheard says that the message of it was given up, so the other agent has to send its own.
+	Unheard bool `json:"unheard,omitempty"`
+	// NoWrites says that an outage was reported, and its end was not.
+	NoWrites    bool               `json:"no_writes,omitempty"`
 	Takeover    string             `json:"takeover,omitempty"`    // the ID of the last one
 	LostWrites  string             `json:"lost_writes,omitempty"` // the member ID of the last ones
 	Credentials map[string]Notice  `json:"credentials,omitempty"` // by name
 	Renewals    map[string]Renewal `json:"renewals,omitempty"`    // likewise
+}
+
+// After adds what an earlier process has told, for an agent that has read it late.
+func (t Told) After(earlier Told) Told {
+	t.WasProtected = t.WasProtected || earlier.WasProtected
+	t.Open = t.Open || earlier.Open
+	t.Unprotected = t.Unprotected || earlier.Unprotected
+	t.Unheard = t.Unheard || earlier.Unheard
+	t.NoWrites = t.NoWrites || earlier.NoWrites
+	t.Takeover = cmp.Or(t.Takeover, earlier.Takeover)
+	t.LostWrites = cmp.Or(t.LostWrites, earlier.LostWrites)
+	if len(t.Credentials) == 0 {
+		t.Credentials = earlier.Credentials
+	}
+	if len(earlier.Renewals) > 0 {
+		t.Renewals = earlier.Renewals
+	}
+	return t
+}
+
+// Without notes the messages that were given up.
+func (t Told) Without(dropped []notify.Event) Told {
+	t.Unheard = t.Unprotected && (t.Unheard || slices.Contains(dropped, notify.Unprotected) ||
+		slices.Contains(dropped, notify.LostWrites))
+	return t
 }
 
 // State is what Step needs of earlier views. It begins with only Told.
@@ -41,6 +75,11 @@ type State struct {
 	// coveredAt is when the other agent last showed that it has reported the problem. Its report is
 	// gone for a moment when it restarts.
 	coveredAt time.Time
+	// writesUntil is when the last sign of a member that accepts writes stops counting.
+	writesUntil time.Time
+	confirmedAt int64     // as in Writer
+	hasNewSign  bool      // the last view had such a sign
+	repeatAt    time.Time // of the outage's message
 }
 
 // Step returns the next state, and the messages that a view calls for, without their stamps.
@@ -54,7 +93,6 @@ func Step(s State, v View) (_ State, messages []notify.Message) {
 		s.Takeover = t.ID
 		s.WasProtected = true
 		s.Open = true
-		s.Planned = false
 		say(notify.TookOver, t.sentence(v.name())+".")
 	}
 	if lost := v.Own.LostWrites; lost.Is() && lost.Member != s.LostWrites {
@@ -65,12 +103,24 @@ func Step(s State, v View) (_ State, messages []notify.Message) {
 			" has acknowledged may be lost; run twok status there to recover them.")
 	}
 	s.WasProtected = s.WasProtected || v.WasPair || v.Protected()
+	switch isOutage := s.WasProtected && v.Now.After(s.writesUntil); {
+	case isOutage && !v.Now.Before(s.repeatAt):
+		s.NoWrites = true
+		s.Open = true
+		s.repeatAt = v.Now.Add(repeatAfter)
+		say(notify.NoWrites, "No etcd member is known to accept writes, as far as "+v.name()+
+			" can tell ("+v.Own.Reason+"); run twok status, and read docs/tasks/no-writes.md.")
+	case s.NoWrites && s.hasNewSign:
+		s.NoWrites = false
+		s.repeatAt = time.Time{}
+		say(notify.WritesResumed, "An etcd member accepts writes again.")
+	}
 	switch {
 	case s.isSettled(v) && s.Open:
 		s.Open = false
 		s.Unprotected = false
 		say(notify.Protected, "The etcd pair is protected again.")
-	case !v.Protected() && s.WasProtected && !s.Unprotected && s.isOverdue(v):
+	case !v.Protected() && s.WasProtected && !s.Unprotected && !s.NoWrites && s.isOverdue(v):
 		s.Open = true
 		s.Unprotected = true
 		say(notify.Unprotected,
@@ -95,21 +145,31 @@ func (s State) timed(v View) State {
 		s.maintainedAt = v.Now
 		s.excusedAt = v.Now
 	}
-	if s.isSettled(v) || !s.WasProtected {
-		s.Planned = false
-	}
-	// The agents read the record at different times.
-	isPaused := v.Own.Paused || v.Other != nil && v.Other.Paused
-	s.Planned = s.Planned || isPaused || v.Own.Drain || v.InDrain
-	if s.Planned && v.seesWrites() {
+	if v.isPlanned() {
 		s.excusedAt = v.Now
 	}
-	if isPaused || v.Own.Drain && !v.HandOver {
+	if v.isPaused() || v.Own.Drain && !v.HandOver {
 		s.maintainedAt = v.Now
 	}
+	s = s.withWriter(v, isFirst)
 	if v.Other != nil && v.Other.Notified {
 		s.coveredAt = v.Now
 	}
+	return s
+}
+
+// withWriter takes a confirmation that it reads for the first time as a reason to wait for the next
+// one, but not as the end of an outage.
+func (s State) withWriter(v View, isFirst bool) State {
+	confirms := v.Writer.ConfirmedAt != 0 && v.Writer.ConfirmedAt != s.confirmedAt
+	s.hasNewSign = v.seesWrites() || confirms && s.confirmedAt != 0
+	switch {
+	case confirms, v.seesWrites() && v.Writer.ConfirmedAt != 0:
+		s.writesUntil = v.Now.Add(max(v.After, ConfirmationTimeout))
+	case v.seesWrites(), isFirst:
+		s.writesUntil = v.Now.Add(v.After)
+	}
+	s.confirmedAt = v.Writer.ConfirmedAt
 	return s
 }
 

@@ -21,8 +21,9 @@ type View struct {
 	// tell whether that report has expired.
 	Other    *agentreport.Report
 	HandOver bool // the record's drain is a hand-over
+	IsBack   bool // this member has handed over, and was started again
 	WasPair  bool // see [WasPair]
-	InDrain  bool // see [InDrain]
+	Writer   Writer
 
 	// Takeover is one by which this member has led alone since the last view, or zero.
 	Takeover    Takeover
@@ -52,8 +53,31 @@ func (v View) phase() failover.Phase { return failover.PhaseNamed(v.Own.Role) }
 
 func (v View) leads() bool { return v.phase() == failover.Leading || v.phase() == failover.Alone }
 
-// seesWrites says whether some member accepts writes, as far as this one can tell.
-func (v View) seesWrites() bool {
-	isAway := v.Own.Why() == failover.Drained || v.Own.Why() == failover.HandedOver
-	return v.phase().HasLeader() || v.phase().Rejoins() || isAway
+// Writer is what an agent knows of a member that accepts writes.
+type Writer struct {
+	IsSeen bool // this member has a leader, or the survivor responds
+	// ConfirmedAt is the other member's last confirmation, by its clock. So only a change counts.
+	ConfirmedAt int64
+}
+
+// WriterOf reads that from the core.
+func WriterOf(s *failover.State) (w Writer) {
+	isOut := s.Phase == failover.Lost || s.Phase == failover.Fenced || s.Phase.Rejoins()
+	w.IsSeen = s.Phase.HasLeader() || isOut && s.List.OK || s.Phase.Rejoins() && s.Obs.Leader != 0
+	if s.Rec.Survivor.ID != s.Obs.Member && s.Rec.WholeGeneration == 0 {
+		w.ConfirmedAt = s.Rec.ConfirmedAt
+	}
+	return w
+}
+
+func (v View) seesWrites() bool { return v.Writer.IsSeen && v.Own.Why() != failover.EtcdAlarm }
+
+// isPaused asks both agents, because they read the record at different times.
+func (v View) isPaused() bool { return v.Own.Paused || v.Other != nil && v.Other.Paused }
+
+// isPlanned says whether a person is at work on the pair. A hand-over is over when the member that
+// has left is started again: its agent then has another reason, and soon ends the record's drain.
+func (v View) isPlanned() bool {
+	isAway := v.Own.Why() == failover.Drained || v.Own.Why() == failover.HandedOver && !v.IsBack
+	return v.isPaused() && v.seesWrites() || v.Own.Drain && (v.phase().HasLeader() || isAway)
 }

@@ -221,10 +221,9 @@ func (ins *Inspector) inspectMembers(ctx context.Context, e *preflight.Etcd) []e
 		e.Listed = e.Listed || m.ID == e.Member
 	}
 	e.Stored = compareStored(ins.cfg().DataDir, ms)
-	get, err := ins.cfg().Local.Get(ctx, pairtoken.Key,
-		clientv3.WithSerializable(), clientv3.WithKeysOnly())
+	get, err := ins.cfg().Local.Get(ctx, pairtoken.Key, clientv3.WithSerializable())
 	e.Token = err
-	e.HasToken = err == nil && len(get.Kvs) > 0
+	e.HasToken = err == nil && pairtoken.OfThisCluster(get).Present
 	return ms
 }
 

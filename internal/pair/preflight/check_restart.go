@@ -119,7 +119,7 @@ func checkInitialCluster(f *Facts) check.Result {
 		// kubeadm writes that flag anew at each upgrade, so a warning could never be put right.
 		return ok("as set by kubeadm: on an empty disk the agent, which starts before the kubelet, " +
 			"stops a new cluster as soon as etcd has created it")
-	case p.Flags.Founds:
+	case p.Flags.Founds && !p.Next.OnlyJoins:
 		return warn("", "--initial-cluster lists no other member: on an empty disk etcd would "+
 			"bootstrap a new cluster, and any writes that it acknowledged before the agent stopped it "+
 			"would be lost")

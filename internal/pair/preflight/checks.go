@@ -99,7 +99,8 @@ var checks = []Check{
 	{Name: "etcd-answers", evaluate: checkEtcdAnswers, Is: OfPair, needs: anAnswer, cause: 4,
 		Meaning: "the local etcd responds on its client and peer ports, has a leader, has no alarm, " +
 			"and lets the agent read the key `/twok/pair`",
-		Remedy: "check etcd's log, --client-url and --peer-url"},
+		Remedy: "check etcd's log, --client-url and --peer-url; if this member's name leads to a " +
+			"loopback address here, such as 127.0.1.1, let etcd listen there too"},
 	{Name: "voters", evaluate: checkVoters, Is: OfPair | unarms, needs: anAnswer, cause: 6,
 		Meaning: "a linearizable member list shows two voters, including this member, and no learner",
 		Remedy: "the agent requires two voters: grow one member with `twok pair init`, or remove the " +

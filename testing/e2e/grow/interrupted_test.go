@@ -43,7 +43,7 @@ func TestInterrupted(t *testing.T) {
 	w.unchanged(w.a, func() {
 		w.says(w.a, "twok status", 1, "one member, not protected", "twok pair init")
 		w.says(w.a, "twok service install agent --join", 1, "these checks failed: voters\n", "pair init")
-		w.says(w.a, "twok pair init", 1, "peer port and client port would be open")
+		w.says(w.a, "twok pair init", 1, "Issue certificates for the peer port and the client port", "this would restart etcd")
 		w.says(w.a, "twok pair init --insecure", 1, "this would restart etcd")
 		w.says(w.a, initAnyway+" --address b.example", 1, "not an address of this machine")
 		w.says(w.a, initAnyway+" --print", 0, "Set in /etc/default/etcd", "twok-agent.service")
@@ -199,9 +199,12 @@ func TestWarningsAfterTheUsersOwnChanges(t *testing.T) {
 	}
 	w.b.Run("systemctl restart etcd")
 	for _, m := range w.members() {
-		out := m.Says(lab.Pasting(w.token, initAnyway), 0, "initial-cluster")
-		if strings.Count(out, "WARNING") != 1 {
-			t.Errorf("on %s, only the warning of initial-cluster stays true:\n%s", m.Name, out)
+		out := m.Says(lab.Pasting(w.token, initAnyway), 0, "initial-cluster-state: existing")
+		if strings.Contains(out, "WARNING") || strings.Contains(out, "Restart") != (m == w.a) {
+			t.Errorf("on %s, no warning stays true, and only a needs a restart:\n%s", m.Name, out)
 		}
 	}
+	w.b.Run("systemctl stop twok-agent etcd; rm -r /var/lib/etcd/default/*; systemctl start --no-block etcd")
+	w.b.Eventually("journalctl -t etcd | grep 'cannot fetch cluster info'")
+	w.b.Says("etcdctl --command-timeout 1s put lost value", 1)
 }

@@ -71,7 +71,7 @@ func TestLines(t *testing.T) {
 				"--peer-ca /etc/pki/ca.crt"
 			w.unchanged(w.a, func() {
 				w.says(w.a, "twok pair init --yes", 1, "--password-file")
-				w.says(w.a, "twok pair init --yes"+account, 1, "peer port would be open")
+				w.says(w.a, "twok pair init --print"+account, 0, "Issue certificates for the peer port, in")
 				w.says(w.a, "twok pair init --yes --address a.example"+account+peer, 1,
 					"subject alternative name a.example")
 			})

@@ -55,23 +55,41 @@ func TestFromNothing(t *testing.T) {
 	w.failOver(w.b, w.a)
 }
 
-// README's first path: from a package's etcd to docs/tasks/rehearse.md, with its notifications.
-func TestFromOneEtcdToARehearsal(t *testing.T) {
+// README's first path as printed: from a package's etcd to docs/tasks/rehearse.md.
+func TestReadme(t *testing.T) {
 	w := newDefaults(t, "3.6")
-	w.says(w.a, "twok pair init", 1, "--insecure")
-	w.says(w.b, w.says(w.a, initAnyway, 0), 0, "The pair is protected")
+	printed := func(text string) string {
+		return strings.TrimSpace(strings.ReplaceAll(lab.ManualCommands(t, "../README.md", text), "192.0.2.1", w.net.Host("a")))
+	}
+	join := w.invite(w.a, printed("pair init")+" --yes") // a person answers at the prompt
+	if join.command != printed("pair join") {
+		t.Errorf("README does not have the command that is printed: %s", join.command)
+	}
+	proxy := w.accept(w.b, join, "", 0, "The pair is protected")
+	w.useIssued(w.b)
 	w.startWriter()
 
 	listener, err := w.net.Listen("third", w.net.Host("third")+":8099")
 	w.must(err)
 	hook := lab.NewWebhook(t, listener)
 	for _, m := range w.members() {
-		m.Says("twok status", 0)
-		m.Says("twok service install proxy --listen 127.0.0.1:7479 --servers "+w.url(w.a)+","+w.url(w.b), 0)
+		m.Says(proxy, 0)
+		m.Says(printed("put hello"), 0, "OK")
+		m.Says("etcdctl get old", 0, "value")
+		// Patroni's way, which is not gRPC.
+		m.Says(`curl -sSf 127.0.0.1:7479/v3/kv/range -d '{"key": "b2xk"}'`, 0, "dmFsdWU=")
+		if out := m.Says("twok status", 0); strings.Contains(out, "WARNING") != (m == w.b) {
+			t.Errorf("only the URLs that b still lacks are worth a warning:\n%s", out)
+		}
 		m.Run("echo " + hook.URL + " | tee webhook.txt heartbeat.txt")
-		m.Says(lab.ManualCommands(t, "tasks/notifications.md", "webhook.txt"), 0, "accepted")
+		m.Says(lab.ManualCommands(t, "tasks/notifications.md", "webhook.txt"), 0, "webhook of the agent accepted",
+			"heartbeat URL of the agent accepted")
 		hook.Await(t, "test", "")
+		if m == w.a {
+			w.b.Eventually("twok status | grep 'WARNING at b, notifications'")
+		}
 	}
+	w.isClosedToStrangers(w.a)
 
 	const put = "etcdctl --endpoints 127.0.0.1:7479 put key value"
 	for _, m := range w.members() {

@@ -31,6 +31,7 @@ func ProtectedNode() *facts.Facts {
 	kubeProxy := &corev1.Pod{}
 	kubeProxy.Spec.Containers = []corev1.Container{{Name: facts.KubeProxyName}}
 	return &facts.Facts{
+		PreferPods: facts.DefaultPreferPods,
 		Node: facts.Node{Name: "a", Etcd: &facts.LocalEtcd{},
 			APIServer: &facts.StaticPod{Command: []string{facts.ReconcilerFlag}}},
 		State:  &facts.State{Endpoints: facts.EndpointsOn, Applications: true},

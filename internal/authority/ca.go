@@ -2,12 +2,16 @@ package authority
 
 import (
 	"bytes"
+	"cmp"
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/hex"
 	"encoding/pem"
 	"fmt"
 	"net"
@@ -17,15 +21,15 @@ import (
 // KeyPair is a certificate and its key, in PEM.
 type KeyPair struct{ Cert, Key []byte }
 
-// NewCA makes a CA. It is valid for twenty years, because only a person renews it, and a
-// pair cannot fail over once it has expired.
-func NewCA(now time.Time) (KeyPair, error) {
+// NewCA makes a CA. It is valid for twenty years, because a pair cannot fail over once it has
+// expired.
+func NewCA(name string, now time.Time) (KeyPair, error) {
 	return sign(&x509.Certificate{
-		Subject: pkix.Name{CommonName: "twok arbiter CA"},
+		Subject: pkix.Name{CommonName: name},
 		// A member's clock may be behind.
 		NotBefore: now.AddDate(0, 0, -1), NotAfter: now.AddDate(20, 0, 0),
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign,
-	}, nil)
+	}, nil, nil)
 }
 
 // renewalWindow is how long before its end a certificate is renewed. It is longer than the 30 days
@@ -60,41 +64,54 @@ func (ca KeyPair) Renew(now time.Time) (KeyPair, error) {
 	if err != nil {
 		return KeyPair{}, fmt.Errorf("renew the CA: %w", err)
 	}
-	return KeyPair{Cert: encodeCertificate(der), Key: ca.Key}, nil
+	return KeyPair{Cert: EncodeCertificate(der), Key: ca.Key}, nil
 }
 
-// Issue makes a server's certificate for names and IP addresses, valid as long as the CA. The CA
-// follows it in the chain, from where a member with a join token takes it.
+// Issue makes an arbiter's certificate for names and IP addresses, valid as long as the CA.
 func (ca KeyPair) Issue(hosts []string) (KeyPair, error) {
+	return ca.Certify(Request{Subject: pkix.Name{CommonName: "twok arbiter"}, Hosts: hosts,
+		Uses: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
+}
+
+// Request describes a certificate.
+type Request struct {
+	Subject     pkix.Name
+	Hosts       []string // names and IP addresses
+	Uses        []x509.ExtKeyUsage
+	From, Until time.Time     // zero: as the CA
+	Key         crypto.Signer // nil: a new one
+}
+
+// Certify makes a certificate. The CA follows it in the chain, from where a client that knows only
+// the CA's hash takes it.
+func (ca KeyPair) Certify(r Request) (KeyPair, error) {
 	signer, err := tls.X509KeyPair(ca.Cert, ca.Key)
 	if err != nil {
 		return KeyPair{}, fmt.Errorf("the CA and its key: %w", err)
 	}
-	c := &x509.Certificate{
-		Subject:   pkix.Name{CommonName: "twok arbiter"},
-		NotBefore: signer.Leaf.NotBefore, NotAfter: signer.Leaf.NotAfter,
-		KeyUsage:    x509.KeyUsageDigitalSignature,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
-	}
-	for _, host := range hosts {
+	c := &x509.Certificate{Subject: r.Subject,
+		NotBefore: cmp.Or(r.From, signer.Leaf.NotBefore), NotAfter: cmp.Or(r.Until, signer.Leaf.NotAfter),
+		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: r.Uses}
+	for _, host := range r.Hosts {
 		if ip := net.ParseIP(host); ip != nil {
 			c.IPAddresses = append(c.IPAddresses, ip)
 		} else {
 			c.DNSNames = append(c.DNSNames, host)
 		}
 	}
-	pair, err := sign(c, &signer)
-	pair.Cert = append(pair.Cert, encodeCertificate(signer.Leaf.Raw)...)
+	pair, err := sign(c, r.Key, &signer)
+	pair.Cert = append(pair.Cert, EncodeCertificate(signer.Leaf.Raw)...)
 	return pair, err
 }
 
 // IsInChainOf is false for a certificate that twok 0.2.0 or earlier has issued.
 func (ca KeyPair) IsInChainOf(server KeyPair) bool {
 	c := FirstCertificate(ca.Cert)
-	return c != nil && bytes.Contains(server.Cert, encodeCertificate(c.Raw))
+	return c != nil && bytes.Contains(server.Cert, EncodeCertificate(c.Raw))
 }
 
-func encodeCertificate(der []byte) []byte {
+// EncodeCertificate returns PEM.
+func EncodeCertificate(der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
@@ -135,11 +152,12 @@ func (p KeyPair) Hosts() ([]string, error) {
 	return hosts, nil
 }
 
-// sign makes a key for c. Without a signer, c signs itself.
-func sign(c *x509.Certificate, signer *tls.Certificate) (KeyPair, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return KeyPair{}, err
+// sign makes a key for c unless it is given one. Without a signer, c signs itself.
+func sign(c *x509.Certificate, key crypto.Signer, signer *tls.Certificate) (_ KeyPair, err error) {
+	if key == nil {
+		if key, err = NewKey(); err != nil {
+			return KeyPair{}, err
+		}
 	}
 	if signer == nil {
 		signer = &tls.Certificate{Leaf: c, PrivateKey: key}
@@ -148,9 +166,21 @@ func sign(c *x509.Certificate, signer *tls.Certificate) (KeyPair, error) {
 	if err != nil {
 		return KeyPair{}, fmt.Errorf("create a certificate: %w", err)
 	}
-	private, err := x509.MarshalPKCS8PrivateKey(key)
-	return KeyPair{
-		Cert: encodeCertificate(der),
-		Key:  pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}),
-	}, err
+	private, err := EncodeKey(key)
+	return KeyPair{Cert: EncodeCertificate(der), Key: private}, err
+}
+
+// NewKey makes a key that every TLS library accepts.
+func NewKey() (*ecdsa.PrivateKey, error) { return ecdsa.GenerateKey(elliptic.P256(), rand.Reader) }
+
+// EncodeKey returns PEM.
+func EncodeKey(key crypto.Signer) ([]byte, error) {
+	der, err := x509.MarshalPKCS8PrivateKey(key)
+	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), err
+}
+
+// PublicKeyHash names a CA across its renewals.
+func PublicKeyHash(c *x509.Certificate) string {
+	sum := sha256.Sum256(c.RawSubjectPublicKeyInfo)
+	return hex.EncodeToString(sum[:])
 }

@@ -18,7 +18,7 @@ func TestRenewedAuthority(t *testing.T) {
 		return p
 	}
 	now := time.Now()
-	old := must(NewCA(now.AddDate(-20, 0, 10)))
+	old := must(NewCA("CA", now.AddDate(-20, 0, 10)))
 	renewed := must(old.Renew(now))
 	server := must(renewed.Issue([]string{"arbiter.example"}))
 	for name, c := range map[string]struct {
@@ -51,8 +51,8 @@ func TestAuthorityReplacesOnlyItsOwn(t *testing.T) {
 		}
 		return p
 	}
-	ours := must(NewCA(time.Now().AddDate(-21, 0, 0)))
-	other := must(NewCA(time.Now())) // of the same name, so only the signature differs
+	ours := must(NewCA("CA", time.Now().AddDate(-21, 0, 0)))
+	other := must(NewCA("CA", time.Now())) // of the same name, so only the signature differs
 	own := must(ours.Issue([]string{"arbiter.example"}))
 	foreign := must(other.Issue([]string{"arbiter.example"}))
 	for name, c := range map[string]struct {
@@ -75,7 +75,7 @@ func TestAuthorityReplacesOnlyItsOwn(t *testing.T) {
 }
 
 func TestIssue(t *testing.T) {
-	ca, err := NewCA(time.Now())
+	ca, err := NewCA("CA", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,210 @@
+package grow
+
+import (
+	"context"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/hkdf"
+	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"twok/internal/authority"
+	"twok/internal/install"
+	"twok/internal/paircert"
+	"twok/internal/ui"
+)
+
+// An invitation lets a new machine fetch the pair's secrets from etcd, where they lie sealed for an
+// hour. It has none of them itself, so one that stays in a terminal or a ticket expires.
+// docs/formats.md describes both parts.
+const (
+	invitationPrefix = "twok-invitation-1."
+	invitationKey    = "/twok/invitation"
+	invitationTTL    = time.Hour
+	keySize          = 32
+)
+
+var invitationShape = regexp.MustCompile(regexp.QuoteMeta(invitationPrefix) + `[\w-]{20}`)
+
+// HasInvitation tells a text with an invitation from the name of a file.
+func HasInvitation(text string) bool { return invitationShape.MatchString(text) }
+
+// IsWholeInvitation says whether a prompt has got all of one.
+func IsWholeInvitation(text string) bool {
+	_, err := parseInvitation(text)
+	return err == nil
+}
+
+type invitation struct {
+	key *ecdsa.PrivateKey
+	// These open the client port. Both are empty if its certificates are not twok's.
+	caHash string
+	cert   *x509.Certificate
+}
+
+// secrets are what a new member needs of the first one.
+type secrets struct {
+	Authorities authorities       `json:"authorities"`
+	Files       map[string][]byte `json:"files"` // by the agent's flag
+}
+
+func newInvitation(cas authorities, now time.Time) (v invitation, err error) {
+	v.key, err = authority.NewKey()
+	ca, isIssued := cas[paircert.Client]
+	if err != nil || !isIssued {
+		return v, err
+	}
+	r := paircert.Request(now, x509.ExtKeyUsageClientAuth)
+	r.Key, r.Until = v.key, now.Add(invitationTTL)
+	pair, err := ca.Certify(r)
+	v.cert = authority.FirstCertificate(pair.Cert)
+	v.caHash = authority.PublicKeyHash(authority.FirstCertificate(ca.Cert))
+	return v, err
+}
+
+func (v invitation) encode() (string, error) {
+	body, err := v.key.Bytes()
+	if err == nil && v.cert != nil {
+		body, err = hex.AppendDecode(body, []byte(v.caHash))
+		body = append(body, v.cert.Raw...)
+	}
+	return withChecksum(body), err
+}
+
+// withChecksum tells an invitation that was cut off in a terminal from a wrong one.
+func withChecksum(body []byte) string {
+	return fmt.Sprintf("%s%s.%08x", invitationPrefix, base64.RawURLEncoding.EncodeToString(body),
+		crc32.ChecksumIEEE(body))
+}
+
+const printsInvitation = "`twok pair init` on the first machine prints a new invitation"
+
+// parseInvitation does not repeat the text in its errors.
+func parseInvitation(text string) (v invitation, err error) {
+	text = install.Pasted(text)
+	encoded, hasPrefix := strings.CutPrefix(text, invitationPrefix)
+	if !hasPrefix {
+		return v, ui.Hint(ui.UsageError("that is not an invitation: one begins with %s",
+			invitationPrefix), printsInvitation)
+	}
+	encoded, _, _ = strings.Cut(encoded, ".")
+	body, _ := base64.RawURLEncoding.DecodeString(encoded) // the checksum shows an error
+	v.key, err = ecdsa.ParseRawPrivateKey(elliptic.P256(), body[:min(keySize, len(body))])
+	if certAt := keySize + sha256.Size; err == nil && len(body) > certAt {
+		v.caHash = hex.EncodeToString(body[keySize:certAt])
+		v.cert, err = x509.ParseCertificate(body[certAt:])
+	}
+	if err != nil || withChecksum(body) != text {
+		return v, ui.Hint(ui.UsageError("the invitation is damaged or incomplete"), printsInvitation)
+	}
+	return v, nil
+}
+
+func (v invitation) cipher() (cipher.AEAD, error) {
+	secret, err := v.key.Bytes()
+	if err != nil {
+		return nil, err
+	}
+	key, err := hkdf.Key(sha256.New, secret, nil, invitationPrefix, keySize)
+	if err != nil {
+		return nil, err
+	}
+	block, err := aes.NewCipher(key)
+	if err != nil {
+		return nil, err
+	}
+	return cipher.NewGCMWithRandomNonce(block)
+}
+
+func (v invitation) seal(s secrets) ([]byte, error) {
+	plain, jsonErr := json.Marshal(s)
+	aead, err := v.cipher()
+	if err := errors.Join(jsonErr, err); err != nil {
+		return nil, err
+	}
+	return aead.Seal(nil, nil, plain, nil), nil
+}
+
+var errInvitationIsOver = ui.Hint(errors.New("the invitation was used, replaced, or has expired"),
+	printsInvitation)
+
+func (v invitation) open(sealed []byte) (s secrets, err error) {
+	aead, err := v.cipher()
+	if err != nil {
+		return s, err
+	}
+	plain, err := aead.Open(nil, nil, sealed, nil)
+	if err != nil {
+		return s, errInvitationIsOver
+	}
+	return s, json.Unmarshal(plain, &s)
+}
+
+// store replaces an earlier invitation.
+func (v invitation) store(ctx context.Context, c *cluster, s secrets) error {
+	sealed, err := v.seal(s)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	lease, err := c.Grant(ctx, int64(invitationTTL.Seconds()))
+	if err == nil {
+		_, err = c.Put(ctx, invitationKey, string(sealed), clientv3.WithLease(lease.ID))
+	}
+	if err != nil {
+		return fmt.Errorf("store the invitation: %w", err)
+	}
+	return nil
+}
+
+func (v invitation) fetch(ctx context.Context, c *cluster) (secrets, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	get, err := c.Get(ctx, invitationKey)
+	switch {
+	case err != nil:
+		return secrets{}, fmt.Errorf("read %s: %w", invitationKey, err)
+	case len(get.Kvs) == 0:
+		return secrets{}, errInvitationIsOver
+	}
+	return v.open(get.Kvs[0].Value)
+}
+
+// fetchCA takes the client port's CA from the chain that it shows. The connections that follow are
+// verified with it.
+func (v invitation) fetchCA(ctx context.Context, server *url.URL) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	dialer := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true,
+		Certificates: []tls.Certificate{{Certificate: [][]byte{v.cert.Raw}, PrivateKey: v.key}}}}
+	conn, err := dialer.DialContext(ctx, "tcp", server.Host)
+	if err != nil {
+		return nil, ui.Hint(fmt.Errorf("etcd at %s: %w", server, err), "check the URL and the firewall")
+	}
+	defer conn.Close()
+	chain := conn.(*tls.Conn).ConnectionState().PeerCertificates
+	i := slices.IndexFunc(chain,
+		func(c *x509.Certificate) bool { return authority.PublicKeyHash(c) == v.caHash })
+	if i < 0 {
+		return nil, ui.Hint(fmt.Errorf("the invitation is not from the etcd at %s", server),
+			"check the URL; "+printsInvitation)
+	}
+	return authority.EncodeCertificate(chain[i].Raw), nil
+}
