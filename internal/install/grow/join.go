@@ -219,7 +219,8 @@ func (s *second) joinAlone(ctx context.Context) error {
 		return err
 	}
 	s.chooseToken(ctx, offered)
-	if !install.Agent().IsInstalled() { // the settings may be left from another pair
+	// The settings of a removed agent may be left from another pair.
+	if !install.Agent().IsInstalled() || s.setting("arbiter") == "" {
 		s.Values["arbiter"] = offered
 	}
 	return install.WithArbiter(ctx, s.Options.Options, func(register arbiter.Register) error {

@@ -139,8 +139,8 @@ func TestIssuedCertificates(t *testing.T) {
 			for range 2 {
 				w.a.Says("twok pair remove --yes", 0, "one member again")
 			}
-			w.a.Says(`! ls /etc/twok-etcd && ! grep -e https -e FILE /etc/etcd/etcd.conf
-				etcdctl get old; etcdctl --endpoints 127.0.0.1:7479 member list`, 0, "value", "http://localhost:2380")
+			w.a.Says("ls /etc/twok-etcd || grep -e https -e FILE /etc/etcd/etcd.conf", 1)
+			w.a.Says("etcdctl get old; etcdctl --endpoints 127.0.0.1:7479 member list", 0, "value", "http://localhost:2380")
 			w.third.Says("curl -sk -m 5 "+w.url(w.a), 7)
 		})
 	}
