@@ -127,6 +127,7 @@ func TestIssuedCertificates(t *testing.T) {
 			w.b.Run("systemctl stop etcd twok-agent; rm -r /var/lib/etcd/* /etc/twok /etc/twok-etcd")
 			w.a.Eventually("twok status | grep 'accepts writes alone'")
 			join = w.invite(w.a, "twok pair init")
+			time.Sleep(writeDeadline) // etcd drops the writes that are under way when its leader changes
 			w.undisturbed(func() { w.accept(w.b, join, "--yes", 0, "The pair is protected") })
 			w.b.Run("twok pair certificate --address " + w.net.Host("b"))
 			w.audit(w.members()...)

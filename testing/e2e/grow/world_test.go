@@ -121,9 +121,11 @@ func (w *world) installEtcd(m *lab.Machine, line string) {
 	m.Run("useradd --system etcd; install -d -m 700 -o etcd /var/lib/etcd; systemctl enable etcd")
 }
 
-// startWriter has etcdctl's deadline.
+// writeDeadline is etcdctl's.
+const writeDeadline = 5 * time.Second
+
 func (w *world) startWriter() {
-	cfg := lab.WriterConfig{Clients: 2, Pause: 50 * time.Millisecond, Deadline: 5 * time.Second,
+	cfg := lab.WriterConfig{Clients: 2, Pause: 50 * time.Millisecond, Deadline: writeDeadline,
 		Login: w.login, Endpoints: []string{w.url(w.a)}}
 	var err error
 	if w.tls != nil {
