@@ -75,11 +75,11 @@ func (ca KeyPair) Issue(hosts []string) (KeyPair, error) {
 
 // Request describes a certificate.
 type Request struct {
-	Subject     pkix.Name
-	Hosts       []string // names and IP addresses
-	Uses        []x509.ExtKeyUsage
-	From, Until time.Time     // zero: as the CA
-	Key         crypto.Signer // nil: a new one
+	Subject pkix.Name
+	Hosts   []string // names and IP addresses
+	Uses    []x509.ExtKeyUsage
+	Until   time.Time     // zero: as long as the CA
+	Key     crypto.Signer // nil: a new one
 }
 
 // Certify makes a certificate. The CA follows it in the chain, from where a client that knows only
@@ -90,7 +90,7 @@ func (ca KeyPair) Certify(r Request) (KeyPair, error) {
 		return KeyPair{}, fmt.Errorf("the CA and its key: %w", err)
 	}
 	c := &x509.Certificate{Subject: r.Subject,
-		NotBefore: cmp.Or(r.From, signer.Leaf.NotBefore), NotAfter: cmp.Or(r.Until, signer.Leaf.NotAfter),
+		NotBefore: signer.Leaf.NotBefore, NotAfter: cmp.Or(r.Until, signer.Leaf.NotAfter),
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: r.Uses}
 	for _, host := range r.Hosts {
 		if ip := net.ParseIP(host); ip != nil {

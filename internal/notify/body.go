@@ -19,29 +19,33 @@ const teamsCard = `{"type":"message","text":%[1]s,"attachments":[{` +
 // templateMark is the line of a URL's file after which the body's template stands.
 const templateMark = "---"
 
-// parseTemplate tries it on a text with a quote, which a body in JSON has to escape.
+// parseTemplate tries it for each event, on a text with a quote, which JSON has to escape.
 func parseTemplate(text string) (*template.Template, error) {
 	toJSON := func(value any) (string, error) {
 		data, err := json.Marshal(value)
 		return string(data), err
 	}
 	t, err := template.New("body").Funcs(template.FuncMap{"json": toJSON}).Parse(text)
-	var sample []byte
-	if err == nil {
-		sample, err = endpoint{template: t}.body(Message{Text: `a "sample"`, Event: Test})
-	}
-	switch {
-	case err != nil: // its text may quote a key from the template
-		return nil, errors.New("the template after " + templateMark + " is invalid" +
-			strings.Replace(templateLine.FindString(err.Error()), "body:", " in its line ", 1))
-	case len(sample) == 0:
-		return nil, errors.New("the template after " + templateMark + " is empty")
-	case sample[0] == '{' && !json.Valid(sample):
-		return nil, errors.New("the template does not give valid JSON: write {{json .Text}}, " +
-			"without quotes around it")
+	for event := range severities {
+		var sample []byte
+		if err == nil {
+			sample, err = endpoint{template: t}.body(Message{Text: `a "sample"`, Event: event})
+		}
+		switch {
+		case err != nil: // its text may quote a key from the template
+			return nil, errors.New("the template after " + templateMark + " is invalid" +
+				strings.Replace(templateLine.FindString(err.Error()), "body:", " in its line ", 1))
+		case len(sample) == 0:
+			return nil, errors.New("the template after " + templateMark + " is empty")
+		case sample[0] == '{' && !json.Valid(sample):
+			return nil, errors.New("the template does not give valid JSON: write {{json .Text}}, " +
+				"without quotes around it")
+		}
 	}
 	return t, nil
 }
+
+var errTemplate = errors.New("the template fails for this message")
 
 var templateLine = regexp.MustCompile(`body:\d+`)
 
@@ -50,6 +54,9 @@ var templateLine = regexp.MustCompile(`body:\d+`)
 func (e endpoint) body(m Message) ([]byte, error) {
 	m.Severity = m.Event.Severity()
 	if e.template != nil {
+		for _, name := range []*string{&m.Host, &m.Member, &m.Node} {
+			*name = noMarkup.Replace(*name)
+		}
 		var body bytes.Buffer
 		err := e.template.Execute(&body, m)
 		return bytes.TrimSpace(body.Bytes()), err

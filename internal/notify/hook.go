@@ -62,7 +62,7 @@ func (h Hook) Post(ctx context.Context, m Message) (answer string, err error) {
 	}
 	body, err := e.body(m)
 	if err != nil { // its text may quote a key from the template
-		return "", fmt.Errorf("the template in %s fails for the event %s", h.File, m.Event)
+		return "", fmt.Errorf("%s: %w", h.File, errTemplate)
 	}
 	return h.call(ctx, http.MethodPost, e, body)
 }

@@ -38,16 +38,15 @@ const (
 	Critical Severity = "critical"
 )
 
-// Severity is the same for all messages of an event.
-func (e Event) Severity() Severity {
-	switch e {
-	case NoWrites, LostWrites, FenceFailed:
-		return Critical
-	case TookOver, Unprotected, CredentialExpires, NodeLost, NodeFenced:
-		return Warning
-	}
-	return Info
+var severities = map[Event]Severity{
+	NoWrites: Critical, LostWrites: Critical, FenceFailed: Critical,
+	TookOver: Warning, Unprotected: Warning, CredentialExpires: Warning, NodeLost: Warning,
+	NodeFenced: Warning, WritesResumed: Info, Protected: Info, NodeStopped: Info, NodeBack: Info,
+	Test: Info,
 }
+
+// Severity is the same for all messages of an event.
+func (e Event) Severity() Severity { return severities[e] }
 
 // Message is the JSON that a webhook gets. No field but Text may have a name that Mattermost reads,
 // such as type, channel or priority.

@@ -146,10 +146,11 @@ func TestTemplates(t *testing.T) {
 	for template, want := range map[string]string{
 		"{{.Text}}": `text/plain; charset=UTF-8 a"b`,
 		`{"key": "R0UTINGKEY0123456789", "m": {{json .Text}}, "p": {{if eq .Severity "critical"}}9{{end}}0}`: `json; charset=UTF-8 {"key": "R0UTINGKEY0123456789", "m": "a\"b", "p": 90} no such key: … <nil>`,
-		`{"m": "{{.Text}}"}`:       "write {{json .Text}}",
-		"\n{{R0UTINGKEY0123456789": "invalid in its line 2",
-		"{{.Nothing}}":             "invalid in its line 1",
-		" ":                        "is empty",
+		`{"m": "{{.Text}}"}`:                              "write {{json .Text}}",
+		"\n{{R0UTINGKEY0123456789":                        "invalid in its line 2",
+		`x{{if eq .Severity "critical"}}{{.Txet}}{{end}}`: "invalid in its line 1",
+		"{{.Nothing}}":                                    "invalid in its line 1",
+		" ":                                               "is empty",
 	} {
 		if !strings.Contains(want, "UTF-8") {
 			if err := CheckContent([]byte(s.URL + "\n---\n" + template)); err == nil ||

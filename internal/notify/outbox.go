@@ -36,6 +36,7 @@ type Outbox struct {
 	pending []Message
 	dropped []Event // since the last TakeDropped
 	state   Delivery
+	givenUp int
 }
 
 // Delivery says how the webhook has taken its messages.
@@ -45,9 +46,12 @@ type Delivery struct {
 	Error       string `json:"error,omitempty"` // of the last attempt
 }
 
-// UndeliveredHelp describes Delivery.Undelivered as a metric.
-const UndeliveredHelp = "notifications that wait after a failure, or were given up since the " +
-	"last one that was delivered"
+// The help of the metrics for Delivery.Undelivered and GivenUp.
+const (
+	UndeliveredHelp = "notifications that wait after a failure, or were given up since the " +
+		"last one that was delivered"
+	GivenUpHelp = "notifications that the webhook has rejected, or has not taken within an hour"
+)
 
 // NewOutbox asks for the hook at each attempt, so that a reload also applies to pending messages.
 // They are dropped while the hook has no file.
@@ -85,6 +89,7 @@ func (o *Outbox) Pending() []Message {
 // drop needs the lock. The list is bounded, because a watcher never takes it.
 func (o *Outbox) drop(m Message) {
 	o.state.Undelivered++
+	o.givenUp++
 	if !slices.Contains(o.dropped, m.Event) {
 		o.dropped = append(o.dropped, m.Event)
 	}
@@ -108,6 +113,13 @@ func (o *Outbox) Delivery() Delivery {
 		d.Undelivered += len(o.pending)
 	}
 	return d
+}
+
+// GivenUp counts the messages that will never be delivered.
+func (o *Outbox) GivenUp() float64 {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return float64(o.givenUp)
 }
 
 // note takes the result of an attempt.
@@ -158,7 +170,8 @@ func (o *Outbox) deliver(ctx, calls context.Context, m Message) (done bool) {
 	for wait := firstRetry; o.isOn(); wait = min(2*wait, lastRetry) {
 		err := o.post(calls, m.asOf(time.Now()))
 		status, _ := errors.AsType[statusError](err)
-		givesUp := ctx.Err() == nil && (status.rejectsMessage() || time.Since(m.Time).Abs() >= retryFor)
+		isHopeless := status.rejectsMessage() || errors.Is(err, errTemplate)
+		givesUp := ctx.Err() == nil && (isHopeless || time.Since(m.Time).Abs() >= retryFor)
 		o.note(m, err, givesUp)
 		switch {
 		case err == nil:

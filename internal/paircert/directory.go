@@ -81,21 +81,21 @@ func read(cert, key string) (pair authority.KeyPair, err error) {
 	return pair, nil
 }
 
-// Request is for a certificate of this CA that is valid for five years. That leaves a pair whose
-// agents were removed at least half of it.
+// Request is for a certificate that ends in five years. That leaves a pair whose agents were
+// removed at least half of it. It begins with its CA, so a clock that is ahead does no harm.
 func Request(now time.Time, uses ...x509.ExtKeyUsage) authority.Request {
 	return authority.Request{Subject: pkix.Name{Organization: []string{"twok"}}, Uses: uses,
-		From: now.AddDate(0, 0, -1), Until: now.AddDate(5, 0, 0)} // the other clock may be behind
+		Until: now.AddDate(5, 0, 0)}
 }
 
 // Provide stores the CA of a port, and issues this member's certificates. They keep their key and
-// the hosts that they have.
+// their hosts, unless they are of another CA: that key may be the reason for the new one.
 func (d Directory) Provide(p Port, ca authority.KeyPair, hosts []string, now time.Time) error {
 	r := Request(now, x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth)
 	// The proxy's clients and local ones connect to loopback.
 	r.Hosts = append([]string{"localhost", "127.0.0.1", "::1"}, hosts...)
 	var err error
-	if old, readErr := read(d.Cert(p), d.Key(p)); readErr == nil { // else it is replaced
+	if old, readErr := read(d.Cert(p), d.Key(p)); readErr == nil && ca.MayReplace(old) {
 		pair, _ := tls.X509KeyPair(old.Cert, old.Key) // read has parsed both
 		had, _ := old.Hosts()
 		r.Key, r.Hosts = pair.PrivateKey.(crypto.Signer), append(r.Hosts, had...)
@@ -134,9 +134,8 @@ func (d Directory) write(path string, data []byte) error {
 
 // Renew replaces what is in the second half of its lifetime, and returns those ports.
 func (d Directory) Renew(now time.Time) (renewed []Port, err error) {
-	isDue := func(pem []byte) bool {
-		c := authority.FirstCertificate(pem)
-		return c == nil || c.NotAfter.Sub(now) < c.NotAfter.Sub(c.NotBefore)/2
+	endsWithin := func(pair authority.KeyPair, months int) bool {
+		return authority.FirstCertificate(pair.Cert).NotAfter.Before(now.AddDate(0, months, 0))
 	}
 	for _, p := range Ports {
 		ca, err := d.Authority(p)
@@ -146,8 +145,8 @@ func (d Directory) Renew(now time.Time) (renewed []Port, err error) {
 			return renewed, err
 		}
 		own, err := read(d.Cert(p), d.Key(p)) // without it the hosts are not known
-		caIsDue := authority.FirstCertificate(ca.Cert).NotAfter.Before(now.AddDate(10, 0, 0))
-		if err == nil && !caIsDue && !isDue(own.Cert) {
+		caIsDue := endsWithin(ca, 120)
+		if err == nil && !caIsDue && !endsWithin(own, 30) {
 			continue
 		}
 		if err == nil && caIsDue {

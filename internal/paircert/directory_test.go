@@ -79,3 +79,20 @@ func TestNothingIsRenewedWithoutACA(t *testing.T) {
 		t.Errorf("the proxy needs three files: %v", left)
 	}
 }
+
+func TestANewCAGetsANewKey(t *testing.T) {
+	d := provided(t, time.Now())
+	leaked := string(must(os.ReadFile(d.Key(Client))))
+	err := d.Provide(Client, must(NewAuthority(Client, time.Now())), nil, time.Now())
+	if err != nil || leaked == string(must(os.ReadFile(d.Key(Client)))) {
+		t.Errorf("the former key is certified again, or %v", err)
+	}
+}
+
+func TestRenewalWithAClockThatIsAhead(t *testing.T) {
+	d := provided(t, time.Now())
+	must(d.Renew(time.Now().AddDate(12, 0, 0)))
+	if err := verify(d.Cert(Peer), must(certfile.Certificates(d.CA(Peer))), "", time.Now()); err != nil {
+		t.Error(err)
+	}
+}

@@ -36,7 +36,8 @@ func (p *Pair) warnOfSilence() {
 			continue
 		case n.Undelivered > 0:
 			c.Detail = fmt.Sprintf("messages that were not delivered: %d; %s", n.Undelivered, n.Error)
-			c.Remedy = "run twok notify test there; the warning ends with the next delivered message"
+			c.Remedy = "find the cause with twok notify test there; the warning ends when the agent " +
+				"delivers its next message, or is restarted"
 		case hasWebhook && !n.Webhook:
 			lacks("a notification URL", notify.URLFlag)
 		case hasHeartbeat && !n.Heartbeat:

@@ -71,7 +71,10 @@ func (c *Core) SendNotifications(ctx context.Context) { c.outbox.Run(ctx) }
 func (c *Core) Collectors() []prometheus.Collector {
 	return append(c.metrics.Collectors(), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "twok_kubeadm_notifications_undelivered", Help: notify.UndeliveredHelp},
-		func() float64 { return float64(c.outbox.Delivery().Undelivered) }))
+		func() float64 { return float64(c.outbox.Delivery().Undelivered) }),
+		prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "twok_kubeadm_notifications_given_up_total", Help: notify.GivenUpHelp},
+			c.outbox.GivenUp))
 }
 
 // SetService takes default/kubernetes. Nothing is steered before that.

@@ -33,8 +33,6 @@ type Edit struct {
 	paths []string // of the texts that are new, in the order of the changes
 }
 
-const backupSuffix = ".before-twok"
-
 const dropInText = `# Written by twok. You may edit this file.
 [Unit]
 # etcd listens on an address that the machine must have first.
@@ -65,6 +63,13 @@ func (u *Unit) Edit(changes []Change) (*Edit, error) {
 		e.put(path, text)
 	}
 	return e, nil
+}
+
+// NoteAdded tells later commands that no person has asked for these listeners.
+func (e *Edit) NoteAdded(urls []string) {
+	for _, url := range urls {
+		e.put(e.unit.dropIn(), withLine(e.texts[e.unit.dropIn()], addedMark+url))
+	}
 }
 
 func isPackaged(path string) bool {
@@ -136,7 +141,7 @@ func (e *Edit) write(log io.Writer) error {
 		old, exists := e.unit.texts[path]
 		var err error
 		if exists {
-			err = create(path+backupSuffix, old, 0o600)
+			err = create(path+".before-twok", old, 0o600)
 		} else {
 			err = create(path, "", 0o644)
 		}

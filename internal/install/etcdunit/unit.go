@@ -100,17 +100,17 @@ func (u *Unit) load(path string) ([]byte, error) {
 	return data, err
 }
 
-// Had says whether the unit's files contained a text before twok first edited them.
-func (u *Unit) Had(text string) bool {
-	for path, content := range u.texts {
-		if original, err := textfile.ReadBytes(path + backupSuffix); err == nil {
-			content = string(original)
-		}
-		if path != u.dropIn() && strings.Contains(content, text) {
-			return true
+// addedMark begins the drop-in's comments that name a listener which twok has added.
+const addedMark = "# twok has made etcd listen on "
+
+// Added returns the URLs that Edit.NoteAdded was given.
+func (u *Unit) Added() (urls []string) {
+	for line := range strings.Lines(u.texts[u.dropIn()]) {
+		if url, found := strings.CutPrefix(strings.TrimSpace(line), addedMark); found {
+			urls = append(urls, url)
 		}
 	}
-	return false
+	return urls
 }
 
 // dropIn has the settings for which the unit has no file of its own.

@@ -31,7 +31,8 @@ type cluster struct {
 
 	id               uint64
 	voters, learners []etcdapi.Member
-	wasPair          bool // it has a pair token
+	wasPair          bool  // it has a pair token
+	restoredToken    int64 // the revision of a token that another cluster has written, or zero
 	hasPasswords     bool
 }
 
@@ -93,6 +94,9 @@ func (c *cluster) refresh(ctx context.Context) error {
 	c.hasPasswords = auth.Enabled
 	c.id = list.Header.ClusterId
 	c.wasPair = pairtoken.OfThisCluster(token).Present
+	if c.restoredToken = 0; !c.wasPair && len(token.Kvs) > 0 {
+		c.restoredToken = token.Kvs[0].ModRevision
+	}
 	c.voters = slices.DeleteFunc(etcdapi.Listed(list.Members), isLearner)
 	c.learners = slices.DeleteFunc(etcdapi.Listed(list.Members),
 		func(m etcdapi.Member) bool { return !m.Learner })

@@ -167,7 +167,8 @@ func (d *draft) open(p port, at address, scheme string) error {
 	listeners = slices.DeleteFunc(listeners, func(u *url.URL) bool {
 		return !isLocal(u) && !serves(u) && (scheme != "" || slices.Contains(at.added, u.String()))
 	})
-	if !slices.ContainsFunc(listeners, serves) {
+	isOpen := slices.ContainsFunc(listeners, serves)
+	if !isOpen {
 		if at.ip == "" {
 			return fmt.Errorf("%s is not an address of this machine: pass another --address, or add "+
 				"the one behind it to etcd's --%s", at.host, p.listen)
@@ -175,6 +176,9 @@ func (d *draft) open(p port, at address, scheme string) error {
 		listeners = d.bind(listeners, urlAt(cmp.Or(scheme, d.scheme(p)), at.ip, number))
 		d.opened = append(d.opened, p)
 		d.openedAt = at.ip
+		for _, u := range advertised {
+			u.Scheme = cmp.Or(scheme, d.scheme(p))
+		}
 	}
 	if !isKept {
 		usable := slices.DeleteFunc(slices.Clone(listeners), func(u *url.URL) bool { return !serves(u) })
@@ -182,8 +186,8 @@ func (d *draft) open(p port, at address, scheme string) error {
 		advertised = []*url.URL{urlAt(best.Scheme, at.host, best.Port())}
 	}
 	for _, u := range advertised { // this machine's own clients use these URLs too
-		if ip := at.loopbacks[u.Hostname()]; ip != "" && !listensAt(listeners, ip, u.Port()) {
-			listeners = d.bind(listeners, urlAt(u.Scheme, ip, u.Port()))
+		if ip := at.loopbacks[u.Hostname()]; ip != "" {
+			listeners = d.serve(listeners, urlAt(u.Scheme, ip, u.Port()))
 		}
 	}
 	// A local client that reads the member list, as Patroni does, has to find its URL there.
@@ -192,7 +196,7 @@ func (d *draft) open(p port, at address, scheme string) error {
 	}
 	// In this order, because etcd does not start with a listener and nothing to advertise. A client
 	// URL on loopback beside a usable one does no harm, and so is not worth a restart.
-	if !isKept || scheme != "" {
+	if !isKept || !isOpen || scheme != "" {
 		d.setURLs(p.advertise, advertised)
 	}
 	d.setURLs(p.listen, listeners)
@@ -204,11 +208,22 @@ func (d *draft) bind(listeners []*url.URL, u *url.URL) []*url.URL {
 	return append(listeners, u)
 }
 
-func listensAt(listeners []*url.URL, ip, number string) bool {
-	return slices.ContainsFunc(listeners, func(u *url.URL) bool {
-		isLocalhost := u.Hostname() == "localhost" && (ip == "127.0.0.1" || ip == "::1")
-		return u.Port() == number && (isWildcard(u) || isLocalhost || u.Hostname() == ip)
+// serve adds a listener on loopback unless there is one. etcd serves both schemes on one socket, if
+// their URLs spell its address alike.
+func (d *draft) serve(listeners []*url.URL, want *url.URL) []*url.URL {
+	ip := want.Hostname()
+	sockets := slices.DeleteFunc(slices.Clone(listeners), func(u *url.URL) bool {
+		isLocalhost := u.Hostname() == "localhost" && ip == "127.0.0.1"
+		return u.Port() != want.Port() || !isWildcard(u) && !isLocalhost && u.Hostname() != ip
 	})
+	switch {
+	case len(sockets) == 0:
+		return d.bind(listeners, want)
+	case slices.ContainsFunc(sockets, func(u *url.URL) bool { return u.Scheme == want.Scheme }),
+		isWildcard(sockets[0]):
+		return listeners
+	}
+	return append(listeners, &url.URL{Scheme: want.Scheme, Host: sockets[0].Host})
 }
 
 func (d *draft) setURLs(flag string, urls []*url.URL) {

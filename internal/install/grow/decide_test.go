@@ -170,3 +170,21 @@ func TestIssuedCertificates(t *testing.T) {
 	own := decide(valuesOf("cert-file=c trusted-ca-file=ca"), here)
 	expect(t, own, "cert-file=c peer-cert-file=/etc/twok-etcd/peer.crt")
 }
+
+func TestTLSBesideALocalPort(t *testing.T) {
+	for has, gets := range map[string]string{
+		"": "listen-client-urls=http://localhost:2379,https://192.0.2.1:2379,https://localhost:2379",
+		"listen-client-urls=http://127.0.0.1:2379 advertise-client-urls=http://a:2379": "" +
+			"advertise-client-urls=https://a:2379,http://127.0.0.1:2379",
+	} {
+		here := address{host: "a", ip: "192.0.2.1", loopbacks: map[string]string{"a": "127.0.0.1"}}
+		d, err := decideFirst(valuesOf(has), here, etcdsettings.Endpoint{}, true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		expect(t, d, gets)
+		if again, err := decideFirst(d.values, here, etcdsettings.Endpoint{}, true); err != nil || len(again.changes) > 0 {
+			t.Errorf("a second run: changes %v, error %v", again.changes, err)
+		}
+	}
+}

@@ -5,9 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"twok/arbiter"
 	etcdapi "twok/internal/etcd/api"
@@ -17,6 +18,7 @@ import (
 	"twok/internal/install/etcdunit"
 	"twok/internal/install/systemd"
 	"twok/internal/pair/stores"
+	pairtoken "twok/internal/pair/token"
 	"twok/internal/paircert"
 	"twok/internal/ui"
 )
@@ -99,6 +101,10 @@ func (f *first) withJoinCommand(ctx context.Context, r Result) (_ Result, err er
 		r.Next = append(r.Next,
 			"Each file that it names must exist there, and so must that member's own certificates.")
 	}
+	if open := f.draft.unguarded(bothPorts, f.hasPasswords); len(open) > 0 {
+		r.Next = append(r.Next, "It has --insecure, because anybody who reaches this machine can use "+
+			"etcd's "+strings.Join(open, " port and ")+" port. The second member's will be as open.")
+	}
 	if f.Print == nil {
 		r.Invitation, err = f.invitation(ctx)
 	}
@@ -154,12 +160,17 @@ func (f *first) prepare(ctx context.Context) (Result, error) {
 }
 
 func (f *first) changeEtcd(ctx context.Context) (err error) {
+	if f.restarts {
+		if err := f.confirm(ctx, "restart etcd"); err != nil {
+			return err
+		}
+	}
+	if err := f.dropRestoredToken(ctx); err != nil {
+		return err
+	}
 	switch {
 	case f.restarts:
-		if err = f.confirm(ctx, "restart etcd"); err == nil {
-			err = f.issue()
-		}
-		if err == nil {
+		if err = f.issue(); err == nil {
 			err = f.restart(ctx)
 		}
 	case f.edit != nil:
@@ -169,6 +180,24 @@ func (f *first) changeEtcd(ctx context.Context) (err error) {
 		return err
 	}
 	return f.updatePeerURLs(ctx)
+}
+
+// dropRestoredToken deletes the token that a snapshot has brought along. If the cluster has kept
+// its ID, that token would count again once etcd's starts have raised the term (P3).
+func (f *first) dropRestoredToken(ctx context.Context) error {
+	c, err := connect(ctx, f.accessTo(f.etcd))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if c.restoredToken == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	isSame := clientv3.Compare(clientv3.ModRevision(pairtoken.Key), "=", c.restoredToken)
+	_, err = c.Txn(ctx).If(isSame).Then(clientv3.OpDelete(pairtoken.Key)).Commit()
+	return err
 }
 
 // issue keeps the CAs of an earlier run.
@@ -215,7 +244,9 @@ func (f *first) plan(ctx context.Context, arbiterHost string) error {
 	case unitErr != nil:
 		return byHand(fmt.Errorf("you have to change and restart etcd: %w", unitErr), f.draft.changes)
 	}
-	f.edit, err = unit.Edit(f.draft.changes)
+	if f.edit, err = unit.Edit(f.draft.changes); err == nil {
+		f.edit.NoteAdded(texts(f.draft.bound))
+	}
 	return byHand(err, f.draft.changes)
 }
 
@@ -255,7 +286,7 @@ func (f *first) decide(ctx context.Context, running etcdprocess.Given, unit *etc
 	}
 	at := findAddress(ctx, f.Address, f.next, before, arbiterHost)
 	if unit != nil && at.isGiven {
-		at.added = slices.DeleteFunc(texts(before.listeners(clientPort)), unit.Had)
+		at.added = unit.Added()
 	}
 	f.draft, err = decideFirst(values, at, peer, unit != nil && !f.Insecure)
 	if err != nil {

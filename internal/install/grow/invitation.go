@@ -30,8 +30,8 @@ import (
 	"twok/internal/ui"
 )
 
-// An invitation lets a new machine fetch the pair's secrets from etcd, where they lie sealed for an
-// hour. It has none of them itself, so one that stays in a terminal or a ticket expires.
+// An invitation lets a new machine fetch the pair's secrets from etcd, where they lie sealed. After
+// an hour it opens no port, and is of use only with etcd's history from before the next compaction.
 // docs/formats.md describes both parts.
 const (
 	invitationPrefix = "twok-invitation-1."

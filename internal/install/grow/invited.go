@@ -13,6 +13,7 @@ import (
 	"twok/internal/authority"
 	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/install"
+	"twok/internal/install/systemd"
 	"twok/internal/notify"
 	"twok/internal/textfile"
 	"twok/internal/ui"
@@ -64,7 +65,7 @@ func (f *first) invitation(ctx context.Context) (string, error) {
 }
 
 // readInvitation asks for one, and lets the access use its certificate. A member that has its own
-// by now uses that, so that an interrupted command goes on after the hour.
+// by now uses that.
 func (s *second) readInvitation(ctx context.Context, access *etcdsettings.Access) error {
 	if s.AskInvitation == nil {
 		return nil
@@ -107,7 +108,7 @@ func (v invitation) isOf(caFile string) bool {
 
 // stage keeps a secret until the command ends, so that a refusal leaves none on the machine.
 func (s *second) stage(path *string, name string, data []byte) error {
-	*path = filepath.Join(s.staging, name)
+	*path = filepath.Join(systemd.StagingDir, name)
 	return os.WriteFile(*path, data, 0o600)
 }
 
@@ -143,7 +144,22 @@ func (s *second) checkAuthorities(d *draft) error {
 	return nil
 }
 
-// endInvitation makes it useless, apart from the rest of its certificate's hour.
+// useOwnCertificate is for a copy that takes longer than the invitation's hour.
+func (s *second) useOwnCertificate(ctx context.Context) error {
+	if s.invitation == nil || s.invitation.cert == nil {
+		return nil
+	}
+	access := s.accessTo(s.etcd)
+	access.Client.URL = s.cluster.access.Client.URL
+	c, err := connect(ctx, access)
+	if err == nil {
+		s.cluster.Close()
+		s.cluster = c
+	}
+	return err
+}
+
+// endInvitation keeps another machine from joining with it.
 func (s *second) endInvitation(ctx context.Context) error {
 	if s.invitation == nil {
 		return nil

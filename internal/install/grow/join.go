@@ -16,6 +16,7 @@ import (
 	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/install"
 	"twok/internal/install/etcdunit"
+	"twok/internal/install/systemd"
 	"twok/internal/notify"
 	"twok/internal/pair/agentreport"
 	"twok/internal/pair/bind"
@@ -39,7 +40,6 @@ type second struct {
 
 	invitation  *invitation // nil: none was given
 	authorities authorities
-	staging     string // a directory that lasts as long as the command
 }
 
 // Join makes this machine the second member of the cluster at a client URL.
@@ -52,11 +52,12 @@ func Join(ctx context.Context, o Options, url string) (_ Result, err error) {
 	if err := s.findEtcd(ctx); err != nil {
 		return Result{}, err
 	}
-	// The installer makes its own copies of files below /tmp.
-	if s.staging, err = os.MkdirTemp("/tmp", "twok-join-"); err != nil {
+	// A command that was killed has left its files.
+	err = cmp.Or(os.RemoveAll(systemd.StagingDir), os.Mkdir(systemd.StagingDir, 0o700))
+	if err != nil {
 		return Result{}, err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(s.staging)) }()
+	defer func() { err = errors.Join(err, os.RemoveAll(systemd.StagingDir)) }()
 	access := s.accessTo(s.etcd)
 	access.Client.URL = url
 	if err := s.readInvitation(ctx, &access); err != nil {
@@ -67,7 +68,7 @@ func Join(ctx context.Context, o Options, url string) (_ Result, err error) {
 	if err != nil {
 		return Result{}, err
 	}
-	defer s.cluster.Close()
+	defer func() { s.cluster.Close() }()
 	s.member = s.listed()
 	if err := s.awaitRejoin(ctx); err != nil {
 		return Result{}, err
@@ -264,6 +265,9 @@ func (s *second) readOffer(ctx context.Context) error {
 
 // becomeVoter installs the agent last, because that promotes the learner.
 func (s *second) becomeVoter(ctx context.Context, register arbiter.Register) error {
+	if err := s.useOwnCertificate(ctx); err != nil {
+		return err
+	}
 	if err := s.awaitCopy(ctx); err != nil {
 		return err
 	}

@@ -78,7 +78,7 @@ func (s *second) decide(ctx context.Context) (d *draft, staged etcdprocess.Local
 	if err != nil {
 		return nil, staged, err
 	}
-	dir, trial := paircert.Directory(s.staging), newDraft(d.values)
+	dir, trial := paircert.Directory(systemd.StagingDir), newDraft(d.values)
 	for _, p := range d.issuedPorts() {
 		trial.setIssuedIn(dir, p)
 	}

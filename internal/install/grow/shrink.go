@@ -87,7 +87,7 @@ func Leave(ctx context.Context, o Options) (Result, error) {
 	}
 	return Result{State: "This member has left. No data was deleted.", Next: []string{"Run `twok " +
 			"pair remove` on the other machine, or `twok pair init` there to add another member."}},
-		paircert.Installed.Remove(proxyNeedsFiles)
+		errors.Join(paircert.Installed.Remove(proxyNeedsFiles), os.RemoveAll(systemd.StagingDir))
 }
 
 // stepDown returns when the other member does not need this one.
@@ -167,16 +167,20 @@ func Remove(ctx context.Context, o Options) (Result, error) {
 	if err := c.checkLearnersAreDown(ctx, c.dialer, nil); err != nil {
 		return Result{}, err
 	}
-	if r.setting("arbiter") == "" {
-		return Result{State: "This etcd has no agent, so nothing was changed."}, nil
-	}
 	f := &first{run: r, etcd: etcd, member: c.voters[0]}
 	if err := f.planWithdrawal(ctx); err != nil {
 		return Result{}, err
 	}
-	err = install.WithArbiter(ctx, r.Options.Options, func(register arbiter.Register) error {
-		return f.unbind(ctx, c, register)
-	})
+	switch {
+	case r.setting("arbiter") != "":
+		err = install.WithArbiter(ctx, r.Options.Options, func(register arbiter.Register) error {
+			return f.unbind(ctx, c, register)
+		})
+	case f.draft != nil:
+		err = f.agreeToRemoval(ctx, arbiter.Record{})
+	default:
+		return Result{State: "This etcd has no agent, so nothing was changed."}, nil
+	}
 	if err != nil || r.Print != nil {
 		return Result{}, err
 	}

@@ -41,6 +41,9 @@ func (f File) access(user Account) (fs.FileMode, Account) {
 	return 0o600, user
 }
 
+// StagingDir has files for as long as `twok pair join` runs. It is in memory, as they are secrets.
+const StagingDir = "/run/twok-join"
+
 // ProvideFile sees to it that the service can read the file that a variable names:
 //
 //   - A file beside the settings gets the right owner and mode.
@@ -52,7 +55,8 @@ func (p *Plan) ProvideFile(variable string, secrecy Secrecy, copyTo string) erro
 	if path == "" || p.has(path) {
 		return nil
 	}
-	mustCopy := copyTo != "" && (secrecy == Secret || inHome(path) || inTemp(path))
+	mustCopy := copyTo != "" && (secrecy == Secret || inHome(path) || inTemp(path) ||
+		below(path, StagingDir))
 	info, err := os.Lstat(path)
 	if errors.Is(err, fs.ErrNotExist) && !mustCopy {
 		return nil // the command's check says whether the file may appear later

@@ -106,6 +106,7 @@ var (
 			"reason](tasks/live-takeover.md#what-can-go-wrong)")
 	rejoins = counter("twok_returns_total", "",
 		"how often this member became a voter again after the other member had taken over")
+	givenUp  = counter("twok_notifications_given_up_total", "", notify.GivenUpHelp)
 	stepTime = histogram("twok_step_duration_seconds", "step",
 		"how long each step of a claim or of a rejoin took; the steps are roles",
 		.05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300, 1800)

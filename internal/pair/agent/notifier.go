@@ -81,8 +81,12 @@ func (a *Agent) runNotifier(ctx context.Context) {
 	load(toldTimeout)
 	var sending sync.WaitGroup
 	sending.Go(func() { outbox.Run(ctx) })
+	counted := 0.0
 	for daemon.Sleep(ctx, newsInterval) {
 		load(0)
+		total := outbox.GivenUp()
+		givenUp.WithLabelValues().Add(total - counted)
+		counted = total
 		state = a.stepNews(ctx, state, outbox)
 		isSent := len(outbox.Pending()) == 0
 		state.Told = state.Without(outbox.TakeDropped())

@@ -63,6 +63,20 @@ func (w *world) isClosedToStrangers(m *lab.Machine) {
 		ask $with https://%[1]s:2379/version`, w.net.Host(m.Name)), 0, "etcdserver")
 }
 
+// The address that twok had chosen is closed again, and one that a person has written stays.
+func TestAnotherAddress(t *testing.T) {
+	w := newDefaults(t, "3.7")
+	w.a.Run(`for last in 7 8; do ip address add 10.99.0.$last/32 dev lo; done
+		echo 127.0.0.1 a.test >>/etc/hosts`)
+	w.invite(w.a, "twok pair init --yes")
+	w.a.Run(`sed -i '/^ETCD_LISTEN_CLIENT/s|"$|,https://10.99.0.7:2379"|' /etc/default/etcd`)
+	w.invite(w.a, "twok pair init --yes --address 10.99.0.8")
+	w.a.Says("grep ^ETCD_LISTEN_CLIENT /etc/default/etcd", 0, `"http://localhost:2379,https://10.99.0.7:2379,https://10.99.0.8:2379"`)
+	w.invite(w.a, "twok pair init --yes --address a.test")
+	w.a.Says(`etcdctl get old; cd /etc/twok-etcd
+		etcdctl --endpoints https://a.test:2379 --cacert client-ca.crt --cert client.crt --key client.key put new key`, 0, "value", "OK")
+}
+
 // rhelUnit has the settings of the one in the packages of RHEL and Fedora.
 const rhelUnit = `[Service]
 Type=notify
@@ -169,6 +183,11 @@ func (w *world) renew(m *lab.Machine) {
 
 // A member that was restored from the pair's snapshot still has the pair's token.
 func TestGrowAfterARestore(t *testing.T) {
+	t.Run("new ID", func(t *testing.T) { growAfterARestore(t, " --initial-cluster-token restored") })
+	t.Run("same ID", func(t *testing.T) { growAfterARestore(t, "") })
+}
+
+func growAfterARestore(t *testing.T, flags string) {
 	w := newDefaults(t, "3.7")
 	w.says(w.b, w.says(w.a, initAnyway, 0), 0, "The pair is protected")
 	w.a.Run("etcdctl snapshot save /var/tmp/snapshot.db")
@@ -177,7 +196,7 @@ func TestGrowAfterARestore(t *testing.T) {
 		m.Run(`twok service remove agent --yes --purge; systemctl stop etcd; rm -r /var/lib/etcd/*
 			cp /etc/default/etcd.before-twok /etc/default/etcd`)
 	}
-	w.a.Run(`etcdutl snapshot restore /var/tmp/snapshot.db --data-dir /var/lib/etcd/default --initial-cluster-token restored
+	w.a.Run(`etcdutl snapshot restore /var/tmp/snapshot.db --data-dir /var/lib/etcd/default` + flags + `
 		chown -R etcd /var/lib/etcd; systemctl start etcd`)
 	w.accept(w.b, w.invite(w.a, "twok pair init --yes"), "", 0, "The pair is protected")
 	w.useIssued(w.a)
@@ -189,6 +208,9 @@ func TestGrowAfterARestore(t *testing.T) {
 // The second machine is a copy of the first one's disk, made after twok pair init.
 func TestClone(t *testing.T) {
 	w := newDefaults(t, "3.6")
+	w.killAt(w.a, "twok pair init --yes", "systemctl restart etcd") // and the user gives up
+	w.a.Eventually("etcdctl get old")
+	w.a.Says("twok pair remove --yes; ! ls /etc/twok-etcd", 0, "one member again")
 	join := w.invite(w.a, "twok pair init --yes")
 	const files = "/etc/default/etcd /etc/twok /etc/twok-etcd /var/lib/etcd /etc/systemd/system"
 	w.b.Run("systemctl stop etcd; rm -r /var/lib/etcd/*")
