@@ -85,10 +85,7 @@ groups:
           runbook: docs/metrics.md#twokarbiterunreachable
 
       - alert: TwokFlapping
-        # An older agent has only twok_generation, which counts drains too.
-        expr: >-
-          changes(twok_failover_generation[1h]) > 2
-          or (changes(twok_generation[1h]) > 2 unless last_over_time(twok_failover_generation[1h]))
+        expr: changes(twok_failover_generation[1h]) > 2
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} failovers within an hour, as reported by {{ $labels.instance }}"

@@ -36,7 +36,7 @@ func (r *round) keepDefaultObjects() {
 		r.keepLegacy()
 	case r.defaultSlice.inService(): // it was detached between the two reads
 	case r.defaultSlice.AddressType != r.ownSlice.AddressType:
-		r.keepLegacy() // first, because the roles of 0.1.0 may not delete
+		r.keepLegacy() // first, because a role of the user's own may not allow the deletion
 		r.writes = append(r.writes, write{slice: r.defaultSlice, deletes: true,
 			why: "it has the wrong family, which only a new slice can change"})
 	default:

@@ -29,8 +29,7 @@ func NewMetrics(otherActs []string) Metrics {
 			m.acts.WithLabelValues(string(name))
 		}
 	}
-	// Nothing counts these two, but queries that were written for earlier releases may name them.
-	for _, name := range append(otherActs, "restore-node", "evict-pod") {
+	for _, name := range otherActs {
 		m.acts.WithLabelValues(name)
 	}
 	return m

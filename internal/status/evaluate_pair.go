@@ -192,7 +192,7 @@ func (ev *evaluation) addAgentsRemedy(unseen []Member) {
 	})
 	mayReport := func(m Member) bool { return !m.keepsNoReport }
 	if len(unseen) > 0 && !slices.ContainsFunc(unseen, mayReport) {
-		why := "it is stopped, not in enforce mode, or from an earlier release"
+		why := "it is stopped, or not in enforce mode"
 		if alarm {
 			why = "etcd has an alarm"
 		}

@@ -82,11 +82,9 @@ func stateOf(voters []Voter, isLocal bool) nodeloss.Etcd {
 	return e
 }
 
-// isByPlan needs the reasons for an agent of 0.3.0, and for a member that a person has removed.
+// isByPlan includes a member that a person has removed.
 func isByPlan(r agentreport.Report) bool {
-	planned := []failover.Reason{failover.Paused, failover.Drained, failover.HandedOver,
-		failover.AloneUnclaimed}
-	return r.Paused || r.Drain || slices.Contains(planned, r.Why())
+	return r.Paused || r.Drain || r.Why() == failover.AloneUnclaimed
 }
 
 // Hold implements nodeloss.Store.

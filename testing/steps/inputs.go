@@ -84,7 +84,7 @@ func (s Step) hashInputs(ctx context.Context, checkout string) (string, error) {
 	h := sha256.New()
 	fmt.Fprintf(h, "%q %q\n", strings.ReplaceAll(recipe, checkout+"/", "./"), machine)
 	for _, file := range slices.Sorted(strings.SplitSeq(listed, "\x00")) {
-		if file == "" || file == releaseVerdicts || !reads(file) {
+		if file == "" || !reads(file) {
 			continue
 		}
 		if err := hashFile(h, checkout, file); err != nil {

@@ -187,7 +187,6 @@ func TestAnotherMachineResumes(t *testing.T) {
 	p.expect(t.Context(), steps, "flaky", nil)
 	passedHere := p.Store
 	p.Store = t.TempDir()
-	p.write(releaseVerdicts, "{}")
 	p.expect(t.Context(), steps, "", nil)
 	p.says(`ok +flaky .* reused from .*; earlier failures with the same inputs: 1\n`)
 

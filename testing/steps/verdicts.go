@@ -11,9 +11,6 @@ import (
 	"sync"
 )
 
-// releaseVerdicts is where the repository keeps the verdicts of a release. No step reads it.
-const releaseVerdicts = "testing/steps/verdicts.json"
-
 // verdictsFile has the last result of each step, so that another machine can resume a run.
 // Without a path it keeps nothing.
 type verdictsFile struct {

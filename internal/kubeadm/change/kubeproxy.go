@@ -24,7 +24,7 @@ const (
 	// restartWithoutProxy follows useFormerServer, because such a node's kube-proxy may have loaded
 	// the proxy's address, and nothing on that node would restart it.
 	restartWithoutProxy
-	// mendAnnotation is also for the watchers of 0.2.0, which stop at one that is no JSON.
+	// mendAnnotation replaces one that is no JSON.
 	mendAnnotation
 )
 

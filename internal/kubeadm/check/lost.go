@@ -156,7 +156,7 @@ func evaluateLostNodes(f *facts.Facts) check.Result {
 	case len(fenced) > 0:
 		return warned("lost, and fenced: "+facts.ListNames(fenced), "power them on")
 	case len(unwatched) > 0:
-		return warned("the watcher is stopped, or was installed by an earlier release, on "+
+		return warned("the watcher is stopped, or was not installed again after an upgrade, on "+
 			facts.ListNames(unwatched), facts.InstallCommand+" there")
 	case len(idle) > 0:
 		return warned("the watcher's mode leaves a lost node to Kubernetes, on "+facts.ListNames(idle),

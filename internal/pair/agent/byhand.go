@@ -89,7 +89,7 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 	x.dryRun = dryRun
 	defer func() { err = errors.Join(err, x.unlock()); x.postmortem.Close() }()
 
-	// An agent of 0.2.0 has not stored the other version. Here a person vouches for the pair.
+	// The other member's version may never have been seen. Here a person vouches for the pair.
 	site := state.Site()
 	known := failover.Obs{Version: site.Version, PeerVersion: cmp.Or(site.OtherVersion, site.Version)}
 	s, stop := failover.Offline(cfg.Params(), state.OwnClaim(), known)

@@ -1,11 +1,8 @@
 package agent
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"fmt"
-	"os"
 	"sync/atomic"
 	"time"
 
@@ -18,7 +15,6 @@ import (
 	"twok/internal/pair/maintain"
 	"twok/internal/pair/observe"
 	"twok/internal/pair/preflight"
-	"twok/internal/unprivileged"
 )
 
 // handOverState is what an agent knows about its member's planned stop (P24).
@@ -145,26 +141,10 @@ func (a *Agent) mayHandOver(ctx context.Context) error {
 		m.NextEtcd = etcdapi.Minor(cmp.Or(facts.Process.Next.Version, facts.Process.Version))
 	}
 	if m.Armed {
-		m.NextAgent = nextAgentError(ctx)
 		m.OtherEtcd = a.poller.Observation().PeerVersion
 		m.Calls = <-calls
 	}
 	return m.CouldRejoin()
-}
-
-// nextAgentError says why the program that replaces this one could not end a hand-over, or nil.
-func nextAgentError(ctx context.Context) error {
-	path, err := os.Executable()
-	if err != nil || etcdprocess.SamePath(path, "/proc/self/exe") {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, maintain.HandOverCallTimeout)
-	defer cancel()
-	help, err := unprivileged.Output(ctx, path, "--help")
-	if err == nil && !bytes.Contains(help, []byte("hand-over")) {
-		err = fmt.Errorf("%s is an earlier release", path)
-	}
-	return err
 }
 
 // runHandOver has the other member remove this one, and waits until the core has had etcd

@@ -10,5 +10,5 @@
 // Invariants:
 //
 //  1. Each side talks only to root, to its own user, and to the owner of the data directory.
-//  2. The socket is no interface for other programs. An agent of an earlier release has none.
+//  2. The socket is no interface for other programs.
 package control

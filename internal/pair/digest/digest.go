@@ -38,7 +38,7 @@ type message struct {
 }
 
 var (
-	// ErrUnanswered: the survivor's agent is stopped, only observes, or is of an earlier release.
+	// ErrUnanswered: the survivor's agent is stopped, or only observes.
 	ErrUnanswered = errors.New("the survivor's agent did not provide a digest")
 	// ErrUnreadable: one of the agents could not read its database.
 	ErrUnreadable = errors.New("the digest of a database could not be computed")

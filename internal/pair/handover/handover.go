@@ -113,8 +113,7 @@ func (o Options) refuseWithoutAgent(ctx context.Context, err error) error {
 	return fmt.Errorf("%w: this member could not rejoin: %w", maintain.ErrRefused, err)
 }
 
-// couldRejoin asks the agent. One of an earlier release, or in another network namespace, can only
-// say whether it is armed.
+// couldRejoin asks the agent. One in another network namespace can only say whether it is armed.
 func (o Options) couldRejoin(ctx context.Context) error {
 	_, err := o.askAgent(ctx, control.HandOverRequest{OnlyAsk: true})
 	if errors.Is(err, control.ErrNoAgent) && o.AgentHealth != nil {

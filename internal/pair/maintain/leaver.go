@@ -11,8 +11,6 @@ type Leaver struct {
 	// NextEtcd is the minor version that its next start runs, and OtherEtcd that of the other member,
 	// as etcdapi.Minor gives them. Zero: not known.
 	NextEtcd, OtherEtcd uint32
-	// NextAgent says why the program that is started as its agent next could not end a hand-over.
-	NextAgent error
 	// Calls is the error of a call that a rejoin needs.
 	Calls error
 }
@@ -30,9 +28,6 @@ func (m Leaver) CouldRejoin() error {
 	case m.NextEtcd != 0 && m.NextEtcd < m.OtherEtcd:
 		return fmt.Errorf("%w: this member's etcd is older than the other one, "+
 			"and could not rejoin it", ErrRefused)
-	case m.NextAgent != nil:
-		return fmt.Errorf("%w: the next agent could not bring this member back: %w",
-			ErrRefused, m.NextAgent)
 	case m.Calls != nil:
 		return fmt.Errorf("%w: this member could not rejoin: %w", ErrRefused, m.Calls)
 	}

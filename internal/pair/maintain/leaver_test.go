@@ -15,7 +15,6 @@ func TestCouldRejoin(t *testing.T) {
 		"the older etcd":       {Leaver{Armed: true, NextEtcd: 6, OtherEtcd: 7}, true},
 		"not armed":            {Leaver{Reason: "preflight"}, true},
 		"a check that bars":    {Leaver{Armed: true, Checks: errors.New("etcd-version")}, true},
-		"an earlier twok":      {Leaver{Armed: true, NextAgent: errors.New("earlier")}, true},
 	} {
 		if err := c.CouldRejoin(); errors.Is(err, ErrRefused) != c.refused {
 			t.Errorf("%s: %v", name, err)

@@ -15,8 +15,7 @@ import (
 // expiryWarning is how long before its expiry a certificate causes a warning.
 const expiryWarning = 30 * 24 * time.Hour
 
-// SilentPortRemedy is the remedy of a warning that says only that a port does not respond. It
-// differs from the text of 0.4.0, whose agents also send theirs with a warning about an expiry.
+// SilentPortRemedy is the remedy of a warning that says only that a port does not respond.
 const SilentPortRemedy = "make sure that etcd runs, and that its port can be reached"
 
 // isSilent distinguishes a port that does not respond from one that fails the TLS handshake.

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"twok/internal/daemon/check"
 	"twok/internal/pair/agent"
 	"twok/testing/lab"
 )
@@ -305,46 +304,19 @@ func (p *pair) downgradeEtcd() {
 	p.replaceEtcd(p.b, "3.6")
 }
 
-// downgradeTwok follows the manual to an earlier release and back. That release gives etcd the
-// agent's variables, which the check has to find and a new installation has to fix.
+// downgradeTwok follows the manual to the last release and back.
 func (p *pair) downgradeTwok() {
-	m := p.b
-	deb, err := lab.ReleasedPackage(p.Context(), withOldUnits)
+	deb, err := lab.ReleasedPackage(p.Context(), lastRelease)
 	p.must(err)
-	m.Put("/root/released.deb", p.read(deb), 0o644)
-	m.Run("dpkg -i released.deb")
-	p.install(m, "--skip-check --wait 0")
-	if p.mode == signal { // a supervised etcd of that release sends Raft to the proxy
+	p.b.Put("/root/released.deb", p.read(deb), 0o644)
+	for _, file := range []string{"released.deb", "twok_*.deb"} {
+		p.b.Run("dpkg -i " + file)
+		p.install(p.b, "")
 		p.armed()
+		p.systemctl(p.b, "restart")
+		p.armed()
+		p.plainEnvironment(p.b)
 	}
-
-	m.Run("dpkg -i twok_*.deb")
-	unit := map[modes]string{signal: "twok-agent", supervise: "twok-etcd"}[p.mode]
-	m.Run("systemctl kill -s KILL --kill-who=main " + unit)
-	p.until(m, "names the variables", func(st agent.Status) bool {
-		return slices.ContainsFunc(st.Checks, func(r check.Result) bool {
-			return r.Name == "etcd-environment" && strings.Contains(r.Remedy, "service install agent again")
-		})
-	})
-	p.install(m, "--skip-check")
-	p.armed()
-	p.systemctl(m, "restart")
-	p.armed()
-	p.plainEnvironment(m)
-	if out := p.install(m, ""); strings.Contains(out, "etcd-environment") || strings.Contains(out, "dependents") {
-		p.Error("the installation is not mended")
-	}
-}
-
-// downgradeBeforeHandOver puts a program in place that would take a hand-over for a drain.
-func (p *pair) downgradeBeforeHandOver() {
-	program, err := lab.ReleasedProgram(p.Context(), withoutHandOver)
-	p.must(err)
-	p.a.Put("/usr/bin/twok.new", p.read(program), 0o755)
-	p.a.Run("mv /usr/bin/twok.new /usr/bin/twok")
-	p.a.Run("systemctl stop twok-etcd")
-	p.a.Says("journalctl -u twok-etcd | grep -a 'without a hand-over' | tail -n 1", 0, "an earlier release")
-	p.a.Run("dpkg -i twok_*.deb; systemctl start twok-etcd")
 }
 
 // removal ends with a restart of each etcd under its own unit, as it was.

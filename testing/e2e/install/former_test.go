@@ -46,11 +46,6 @@ func TestFormerArbiter(t *testing.T) {
 	p.b.Says(joinNew, 0)
 	p.armed()
 
-	released, err := lab.ReleasedProgram(t.Context(), withoutFormerArbiter)
-	p.must(err)
-	p.b.Put("/usr/bin/twok.new", p.read(released), 0o755)
-	p.b.Says("mv /usr/bin/twok.new /usr/bin/twok; twok service install agent", 0, "runs: armed")
-	p.b.Run("dpkg -i twok_*.deb")
 	p.b.Says("rm /etc/twok/former-arbiter-token; twok service install agent", 0, "runs: armed")
 	p.b.Says("twok service install agent --former-arbiter '' && ! grep -ri former /etc/twok && ! ls /etc/twok/former*", 0)
 

@@ -50,7 +50,6 @@ var routine = []struct {
 	{"upgrade of etcd", both, 0, (*pair).upgradeEtcd},
 	{"downgrade of etcd", both, 0, (*pair).downgradeEtcd},
 	{"downgrade and upgrade of twok", both, 0, (*pair).downgradeTwok},
-	{"downgrade to a twok without hand-over", supervise, 0, (*pair).downgradeBeforeHandOver},
 	{"removal", both, both, (*pair).removal},
 }
 

@@ -123,7 +123,7 @@ var recordings = []recorded{
 		`twok_role{instance="a",role="fenced"}`:                   "0x200",
 		`twok_unprotected{instance="a",reason="none"}`:            "0x200",
 		`twok_arbiter_up{instance="a"}`:                           rests,
-		`twok_generation{instance="a"}`:                           "7x50 8x50 9x80",
+		`twok_failover_generation{instance="a"}`:                  "7x50 8x50 9x80",
 		`twok_set_aside_bytes{instance="a"}`:                      "0x200",
 		`twok_certificate_expiry_timestamp_seconds{instance="a"}`: "1300000x200",
 	}},
@@ -170,7 +170,7 @@ var recordings = []recorded{
 		`twok_unprotected{instance="a",reason="arbiter-unavailable"}`: rests,
 	}},
 	{"TwokFlapping", "20m", "35m", map[string]string{
-		`twok_generation{instance="a"}`: "7x10 8x10 9x10 10x90",
+		`twok_failover_generation{instance="a"}`: "7x10 8x10 9x10 10x90",
 	}},
 	{"TwokCertificateEnds", "9m", "11m", map[string]string{
 		`twok_certificate_expiry_timestamp_seconds{instance="a"}`: "1200000x200",

@@ -16,6 +16,8 @@ var breaks = []struct{ facts, step string }{
 	{`^default .* --on-loss `, "`--on-loss serve`"},
 	{`^(env|flag-env twok arbiter serve) TWOK_(LISTEN|DIR|CERT|KEY|CLIENT_CA|USERS_FILE|TOKENS_FILE|JSON)$`, "`TWOK_SERVE_`"},
 	{`^json twok lost-writes .*\.(value|value_text|cut)$`, "`--show-values`"},
+	{`^twok/arbiter/arbitertest: (\(\*Client\)\.SetReachable|FreePort|Tool|Web\w+|Start(Lighttpd|Nginx)): removed`, "deprecated names"},
+	{`^twok/(arbiter|rejoin): .*(EntryOf|NudgeKey|Minor|Mute|TellRaft)\b.*: removed`, "deprecated names"},
 }
 
 // requireAnnounced fails for each fact that is gone without an upgrade step.

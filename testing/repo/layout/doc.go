@@ -8,7 +8,6 @@
 //     internal/kube and internal/textfile; their tests arbitertest and testing/lab as well. Tests and arbitertest may import
 //     internal/linkproxy.
 //  4. Nothing outside testing/ imports testing/. Tests may import testing/lab and what is below it.
-//     The one exception to 2, 3 and 4: arbitertest's deprecated.go wraps testing/lab.
 //  5. Outside tests only walsurgery imports raftpb and walpb.
 //  6. testing/lab imports arbiter and internal/linkproxy only, so that it serves the tests inside
 //     every other package. The packages below it may import more.

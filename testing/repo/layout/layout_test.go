@@ -98,9 +98,6 @@ func check(files []file) []string {
 				}
 				continue
 			}
-			if f.dir == "arbiter/arbitertest" && f.name == "deprecated.go" && to == "testing/lab" {
-				continue
-			}
 			switch {
 			case f.test():
 			case height(to) > height(f.dir):

@@ -13,11 +13,7 @@ import (
 	"twok/testing/lab"
 )
 
-// These tests call the deprecated methods of Dialer as a program outside the module does.
-
-//lint:file-ignore SA1019 the deprecated methods are what is tested
-
-func TestMute(t *testing.T) {
+func TestUnresponsive(t *testing.T) {
 	serving := lab.NewNode(t, "3.7")
 	serving.Start()
 	serving.Serving()
@@ -30,8 +26,8 @@ func TestMute(t *testing.T) {
 	var d rejoin.Dialer
 	for _, scheme := range []string{"http://", "https://"} {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-		if !d.Mute(ctx, scheme+bound.Addr().String()) {
-			t.Errorf("a port that does not answer %s is not mute", scheme)
+		if !d.Unresponsive(ctx, scheme+bound.Addr().String()) {
+			t.Errorf("a port that does not answer %s is not unresponsive", scheme)
 		}
 		cancel()
 	}
@@ -40,15 +36,15 @@ func TestMute(t *testing.T) {
 		"a port that refuses":   "http://" + lab.FreeAddress(t),
 		"a text that is no URL": "http://[",
 	} {
-		if d.Mute(lab.Context(t), url) {
-			t.Errorf("%s is mute", what)
+		if d.Unresponsive(lab.Context(t), url) {
+			t.Errorf("%s is unresponsive", what)
 		}
 	}
 }
 
 // A member whose peer is gone never leaves its term by itself, because it gets no pre-vote. So each
 // new term is the effect of a message.
-func TestTellRaft(t *testing.T) {
+func TestSendRaft(t *testing.T) {
 	const transferLeader, timeoutNow = 13, 14 // callers cannot import the constants
 	nodes := lab.NewNodes(t, "3.7", 2)
 	for _, n := range nodes {
@@ -75,16 +71,16 @@ func TestTellRaft(t *testing.T) {
 	}
 
 	var d rejoin.Dialer
-	if err := d.TellRaft(ctx, n.PeerURL, cluster, member, term+10, transferLeader); err != nil {
+	if err := d.SendRaft(ctx, n.PeerURL, cluster, member, term+10, transferLeader); err != nil {
 		t.Fatal(err)
 	}
 	awaitRole("follower", term+10)
-	if err := d.TellRaft(ctx, n.PeerURL, cluster, member, term+20, timeoutNow); err != nil {
+	if err := d.SendRaft(ctx, n.PeerURL, cluster, member, term+20, timeoutNow); err != nil {
 		t.Fatal(err)
 	}
 	awaitRole("candidate", term+21)
 
-	err = d.TellRaft(ctx, n.PeerURL, cluster+1, member, term+30, timeoutNow)
+	err = d.SendRaft(ctx, n.PeerURL, cluster+1, member, term+30, timeoutNow)
 	if err == nil || !strings.Contains(err.Error(), "HTTP status 412") {
 		t.Errorf("a message for another cluster: %v", err)
 	}

@@ -5,15 +5,6 @@ import (
 	"testing"
 )
 
-func TestEntryOf(t *testing.T) {
-	r := plain()
-	for generation, want := range []HistoryEntry{{}, r.History[0], r.History[0], r.History[1], {}} {
-		if got, ok := r.EntryOf(uint64(generation)); got != want || ok != (want.First != 0) {
-			t.Errorf("generation %d: %+v, %t", generation, got, ok)
-		}
-	}
-}
-
 // A reason as long as the first release wrote it outlives a pause. It is cut only in a record that
 // could not be written otherwise.
 func TestStoredReasonIsKept(t *testing.T) {
