@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"twok/internal/clock"
 	etcdapi "twok/internal/etcd/api"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/member"
@@ -237,10 +238,8 @@ func (s *Survivor) compareAt(ctx context.Context, wait time.Duration, site Site,
 		if isLast || ctx.Err() != nil {
 			return false, false, err
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, min(pause, time.Until(end))) {
 			return false, false, err
-		case <-time.After(min(pause, time.Until(end))):
 		}
 	}
 }

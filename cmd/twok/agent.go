@@ -18,7 +18,6 @@ import (
 	"twok/internal/notify"
 	"twok/internal/pair/agent"
 	"twok/internal/pair/stores"
-	"twok/internal/ui"
 )
 
 const agentName = "agent"
@@ -195,7 +194,7 @@ func addInstalledCheck(cmd *cli.Command) {
 	checkFlag := setting.Of(cmd).Named("check") // its field is the frame's
 	cmd.Action = func(c *cli.Context) error {
 		missing := action(c)
-		if !errors.As(missing, new(ui.MissingFlag)) || checkFlag.Text() != "true" {
+		if !errors.As(missing, new(daemon.MissingFlag)) || checkFlag.Text() != "true" {
 			return missing
 		}
 		err := interruptible(checkInstalledAgent)(c)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"twok/internal/daemon"
 	"twok/internal/daemon/setting"
 	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/pair/clientport"
@@ -36,7 +37,7 @@ func newCommand(o options, cmd *cli.Command) *cli.Command {
 		cmd.Before = func(c *cli.Context) error { return o.complete(c, settings) }
 	}
 	cmd.Action = func(c *cli.Context) error {
-		if err := ui.CheckUsage(c, settings); err != nil {
+		if err := daemon.CheckUsage(c, settings); err != nil {
 			return err
 		}
 		return o.run(c)

@@ -106,7 +106,7 @@ func (c Command[C, S]) Bind(cmd *cli.Command) *cli.Command {
 			return ui.Hint(ui.WithCode(err, ui.ExitUsage), fmt.Sprintf("each file in --config-dir must be "+
 				"named after a flag of twok %s, such as log-level, and contain its value", cmd.Name))
 		}
-		if err := ui.CheckUsage(ctx, l.settings); err != nil {
+		if err := CheckUsage(ctx, l.settings); err != nil {
 			return err
 		}
 		p := Process{Log: zap.NewNop(), Stdout: ctx.App.Writer, Stderr: ctx.App.ErrWriter,

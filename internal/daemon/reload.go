@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"twok/internal/clock"
 	"twok/internal/daemon/setting"
 	"twok/internal/redact"
 	"twok/internal/ui"
@@ -106,7 +107,7 @@ func (r *reloader[C, S]) awaitAndOffer(ctx context.Context) {
 		case <-outdated:
 			r.publish(ctx, r.offer(ctx, true))
 			if r.state().State != InForce {
-				Sleep(ctx, reloadInterval) // a source that cannot be used may count as changed at once
+				clock.Sleep(ctx, reloadInterval) // a source that cannot be used may count as changed at once
 			}
 			return
 		}

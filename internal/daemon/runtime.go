@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"context"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -36,15 +35,5 @@ func TuneRuntime(idle bool) {
 		trimmer().Stop()
 		debug.SetGCPercent(100)
 		runtime.SetDefaultGOMAXPROCS()
-	}
-}
-
-// Sleep waits for d. It returns false if ctx has ended first.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/kube"
 )
 
@@ -94,7 +94,7 @@ func Remove(ctx context.Context, cfg Config, notify func(string)) (deleted []str
 	if err := touchDefaultSlice(ctx, api, ""); err != nil {
 		return deleted, err
 	}
-	if !daemon.Sleep(ctx, 2*interval) {
+	if !clock.Sleep(ctx, 2*interval) {
 		return deleted, ctx.Err()
 	}
 	all, err := api.slicesInService(ctx)
@@ -143,7 +143,7 @@ func awaitDefaultSlice(ctx context.Context, api *client, notify func(string),
 			notify(fmt.Sprintf("waiting up to %v for an apiserver to populate the Service",
 				reconcileTimeout))
 		}
-		if !daemon.Sleep(ctx, interval) {
+		if !clock.Sleep(ctx, interval) {
 			return nil, nil, ctx.Err()
 		}
 	}

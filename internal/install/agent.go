@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/daemon/setting"
 	etcdprocess "twok/internal/etcd/process"
 	etcdsettings "twok/internal/etcd/settings"
@@ -177,7 +177,7 @@ func planAgentRemoval(ctx context.Context, o RemoveOptions,
 	if err == nil && st.Phase() == failover.Alone || err != nil && !agentIsWanted(ctx) {
 		// Without a running etcd the fence stays, and explains itself.
 		etcd, err := FindEtcd(ctx, Agent().value(settings, "data-dir"))
-		if err == nil && daemon.Sleep(ctx, fencedExitTime) && etcd.StillRuns() {
+		if err == nil && clock.Sleep(ctx, fencedExitTime) && etcd.StillRuns() {
 			r.Stopped = func() error {
 				if member.Fenced(etcd.DataDir) != failover.StartWaits {
 					return nil

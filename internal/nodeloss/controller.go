@@ -10,7 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/kube"
 	"twok/internal/nodeloss/placement"
 	"twok/internal/roundtrip"
@@ -120,7 +120,7 @@ func (c *controller) loop(ctx context.Context) {
 			wait = quickInterval
 		}
 		if pause, isThrottled := kube.Throttled(err); isThrottled {
-			daemon.Sleep(ctx, pause-wait) // which no probe cuts short
+			clock.Sleep(ctx, pause-wait) // which no probe cuts short
 		}
 		select {
 		case <-ctx.Done():

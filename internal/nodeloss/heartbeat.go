@@ -7,7 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/kube"
 )
 
@@ -123,7 +123,7 @@ func keepHeartbeat(ctx context.Context, cfg Config, bootID string, log *errorLog
 		return err
 	}
 	const retryInterval = heartbeatInterval / 5
-	for wait := time.Duration(0); daemon.Sleep(ctx, wait); {
+	for wait := time.Duration(0); clock.Sleep(ctx, wait); {
 		err := beat(ctx)
 		wait = heartbeatInterval
 		if kube.IsConflict(err) {
@@ -136,7 +136,7 @@ func keepHeartbeat(ctx context.Context, cfg Config, bootID string, log *errorLog
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWordTimeout)
 	defer cancel()
 	err := beat(ctx)
-	for err != nil && daemon.Sleep(ctx, retryInterval) {
+	for err != nil && clock.Sleep(ctx, retryInterval) {
 		err = beat(ctx)
 	}
 	log.note("the last heartbeat", err)

@@ -11,7 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/kube"
 	"twok/internal/nodeloss/placement"
 	"twok/internal/suspicion"
@@ -167,7 +167,7 @@ type leaderWatch struct {
 // last renewal would seem as young as the end of the takeover.
 func (w *leaderWatch) run(ctx context.Context, own kube.Client, log *errorLog) {
 	defer own.Close()
-	for wait := time.Second; daemon.Sleep(ctx, wait); {
+	for wait := time.Second; clock.Sleep(ctx, wait); {
 		began := time.Now()
 		_, err := w.read(ctx, &own, "&resourceVersion=0")
 		log.note("reading the leader Leases", err)

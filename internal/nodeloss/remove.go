@@ -11,7 +11,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/kube"
 	"twok/internal/nodeloss/placement"
 )
@@ -106,7 +106,7 @@ func readUnwatched(ctx context.Context, api *kube.Client) ([]*corev1.Node, error
 			err = cmp.Or(err, annotate(ctx, api, n, map[string]string{heartbeatAnnotation: textOf(h)}))
 		}
 	}
-	if err != nil || !daemon.Sleep(ctx, heartbeatInterval+promptTimeout) {
+	if err != nil || !clock.Sleep(ctx, heartbeatInterval+promptTimeout) {
 		return nil, cmp.Or(err, ctx.Err())
 	}
 	nodes, err = kube.List[*corev1.Node](ctx, api, kube.NodesPath)

@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 )
 
 const (
@@ -185,7 +185,7 @@ func (o *Outbox) deliver(ctx, calls context.Context, m Message) (done bool) {
 		case wait == firstRetry:
 			log.Warn("a notification failed and will be retried", zap.Error(err))
 		}
-		if !daemon.Sleep(ctx, min(max(wait, status.retryAfter), retryFor)) {
+		if !clock.Sleep(ctx, min(max(wait, status.retryAfter), retryFor)) {
 			return false
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"twok/internal/clock"
 	"twok/internal/pair/recordtext"
 	"twok/internal/ui"
 )
@@ -92,10 +93,8 @@ func Watch(ctx context.Context, cfg Config, out io.Writer) error {
 		if _, err := fmt.Fprintln(out, screen.String()); err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, watchInterval) {
 			return nil
-		case <-time.After(watchInterval):
 		}
 	}
 }

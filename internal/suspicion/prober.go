@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/roundtrip"
 )
 
@@ -105,7 +105,7 @@ func (p *Prober) keepProbing(ctx context.Context, target netip.AddrPort) {
 			p.OnChange()
 		}
 		was = now
-		daemon.Sleep(ctx, p.Interval(target)-time.Since(began))
+		clock.Sleep(ctx, p.Interval(target)-time.Since(began))
 	}
 }
 

@@ -1,11 +1,11 @@
 package textfile
 
 import (
-	"bytes"
-	"encoding/binary"
 	"fmt"
 	"strings"
-	"unicode/utf16"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // Read returns the text of a file; see Decode.
@@ -19,20 +19,9 @@ var plain = strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n")
 
 // Decode returns a file's bytes as UTF-8, without byte order marks, and with LF as the line end.
 func Decode(b []byte) string {
-	var order binary.ByteOrder
-	switch {
-	case bytes.HasPrefix(b, []byte{0xff, 0xfe}):
-		order = binary.LittleEndian
-	case bytes.HasPrefix(b, []byte{0xfe, 0xff}):
-		order = binary.BigEndian
-	default:
-		return plain.Replace(string(b))
-	}
-	units := make([]uint16, len(b)/2)
-	for i := range units {
-		units[i] = order.Uint16(b[2*i:])
-	}
-	return plain.Replace(string(utf16.Decode(units)))
+	// Neither decoder fails. A text without a byte order mark stays as it is.
+	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), b)
+	return plain.Replace(string(text))
 }
 
 // Entries returns the lines of a text that are neither blank nor a comment, which begins with #.

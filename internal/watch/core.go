@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 	corev1 "k8s.io/api/core/v1"
 
+	"twok/internal/clock"
 	"twok/internal/daemon"
 	"twok/internal/daemon/check"
 	"twok/internal/kube"
@@ -140,7 +141,7 @@ func (c *Core) keepTryingSteering(ctx context.Context, h Host) {
 	defer c.steering.Store(nil)
 	// Each try reads all sockets, and what it finds changes mostly after a boot.
 	const firstWait, lastWait = time.Second, 10 * time.Minute
-	for wait := firstWait; daemon.Sleep(ctx, wait); {
+	for wait := firstWait; clock.Sleep(ctx, wait); {
 		if service := *c.service.Load(); service.Address.IsValid() {
 			c.steering.Store(new(trySteering(h, service)))
 			wait = min(2*wait, lastWait)

@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/daemon/check"
 	"twok/internal/ui"
 )
@@ -68,7 +68,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 }
 
 func (w *Watcher) keepChecking(ctx context.Context) {
-	for wait := time.Duration(0); daemon.Sleep(ctx, wait); wait = w.cfg.Load().Interval {
+	for wait := time.Duration(0); clock.Sleep(ctx, wait); wait = w.cfg.Load().Interval {
 		w.roundAt.Store(new(time.Now()))
 		before := w.Status()
 		now := inspect(ctx, *w.cfg.Load(), w.core, before.Account)

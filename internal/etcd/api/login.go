@@ -16,6 +16,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
+
+	"twok/internal/clock"
 )
 
 // Each login costs etcd a hash of the password and an entry in its log, so they are spaced.
@@ -241,10 +243,8 @@ func (d *Dialer) authenticate(ctx context.Context, urls []string) (token string,
 // only at its own timeout, long after it knows that it has no leader.
 func awaitLeaderless(ctx context.Context, c *clientv3.Client) error {
 	for {
-		select {
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, 2*loginInterval) {
 			return ctx.Err()
-		case <-time.After(2 * loginInterval):
 		}
 		if _, err := Status(ctx, c); Leaderless(err) {
 			return err

@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"twok/internal/clock"
 	"twok/internal/cri"
 )
 
@@ -27,10 +28,8 @@ func Container(dataDir string) cri.Container {
 func (s *external) endBackOffs(ctx context.Context) {
 	var lastTry time.Time
 	for {
-		select {
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, s.cfg.PollInterval) {
 			return
-		case <-time.After(s.cfg.PollInterval):
 		}
 		s.mu.Lock()
 		wanted := s.wanted

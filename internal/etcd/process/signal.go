@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"twok/internal/clock"
 )
 
 // tracker follows the etcd of a data directory through /proc, whoever started it.
@@ -131,10 +133,8 @@ func (s *external) Run(ctx context.Context) error {
 			}
 			wait *= 10 // the running etcd's version is known, so it can wait
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, wait) {
 			return nil
-		case <-time.After(wait):
 		}
 	}
 }

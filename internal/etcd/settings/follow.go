@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"twok/internal/clock"
 	etcdprocess "twok/internal/etcd/process"
 )
 
@@ -152,10 +153,8 @@ func (f *Follower) Await(ctx context.Context) {
 		if changed {
 			return
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, wait) {
 			return
-		case <-time.After(wait):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"twok/internal/clock"
 	etcdprocess "twok/internal/etcd/process"
 )
 
@@ -40,10 +41,8 @@ func (o *Optional) Resolve(ctx context.Context, given Access) (s Inherited, unse
 // Await returns when Resolve would give another result than at its last call, or when ctx ends.
 func (o *Optional) Await(ctx context.Context) {
 	for changed, wait := false, pollInterval; !changed; changed, wait = o.changed(ctx) {
-		select {
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, wait) {
 			return
-		case <-time.After(wait):
 		}
 	}
 }

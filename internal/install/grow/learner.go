@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	etcdapi "twok/internal/etcd/api"
 	etcdprocess "twok/internal/etcd/process"
 	etcdsettings "twok/internal/etcd/settings"
@@ -245,7 +245,7 @@ func (s *second) awaitCopy(ctx context.Context) error {
 				"first machine reaches %s; %s", s.Wait, strings.Join(s.etcd.Flags.PeerURLs, ","),
 				unreachedRemedy)
 		}
-		if !daemon.Sleep(ctx, 500*time.Millisecond) {
+		if !clock.Sleep(ctx, 500*time.Millisecond) {
 			return ctx.Err()
 		}
 	}

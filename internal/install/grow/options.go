@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/install"
 	"twok/internal/install/etcdunit"
@@ -149,7 +149,7 @@ func (r *run) await(ctx context.Context, timeout time.Duration, what string,
 		if first {
 			fmt.Fprintln(r.Log, "waiting for", what)
 		}
-		if !daemon.Sleep(ctx, 500*time.Millisecond) {
+		if !clock.Sleep(ctx, 500*time.Millisecond) {
 			return ctx.Err()
 		}
 	}

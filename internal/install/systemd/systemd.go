@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"twok/internal/clock"
 	"twok/internal/systemdtext"
 )
 
@@ -197,10 +198,7 @@ func Wait(ctx context.Context, unit string, log io.Writer, ready Ready) (string,
 		}
 		last = text
 		pid = s.PID
-		select {
-		case <-ctx.Done():
-		case <-time.After(250 * time.Millisecond):
-		}
+		clock.Sleep(ctx, 250*time.Millisecond)
 	}
 }
 

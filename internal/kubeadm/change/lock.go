@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 )
 
 // lockDir is locked in place of a file of our own, so that a refused command leaves nothing behind.
@@ -48,7 +48,7 @@ func Lock(ctx context.Context, log io.Writer) (unlock func(), err error) {
 		if waited == 2*time.Second { // a round of the watcher is shorter
 			fmt.Fprintln(log, "waiting for the watcher or another twok kubeadm command on this node")
 		}
-		if !daemon.Sleep(ctx, interval) {
+		if !clock.Sleep(ctx, interval) {
 			return nil, ctx.Err()
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"io"
 	"time"
 
+	"twok/internal/clock"
 	"twok/internal/cri"
-	"twok/internal/daemon"
 )
 
 // RestartTimeout is what kubeadm gives a part of the control plane to become healthy.
@@ -39,7 +39,7 @@ func Await(ctx context.Context, timeout time.Duration, log io.Writer, what strin
 		case first:
 			fmt.Fprintln(log, "waiting for", what)
 		}
-		if !daemon.Sleep(ctx, 500*time.Millisecond) {
+		if !clock.Sleep(ctx, 500*time.Millisecond) {
 			return ctx.Err()
 		}
 	}

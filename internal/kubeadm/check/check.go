@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"twok/internal/clock"
 	"twok/internal/daemon"
 	"twok/internal/daemon/check"
 	"twok/internal/kubeadm/facts"
@@ -87,7 +88,7 @@ func repeat(ctx context.Context, o Options, gather gatherer, log io.Writer) (Rep
 			fmt.Fprintln(log, "waiting for these checks to pass:", failing)
 			said = failing
 		}
-		if !daemon.Sleep(ctx, time.Second) {
+		if !clock.Sleep(ctx, time.Second) {
 			return r, ctx.Err()
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/kube"
 	"twok/internal/kubeadm/facts"
 	"twok/internal/nodeloss"
@@ -32,7 +32,7 @@ func (w *Watcher) keepAccess(ctx context.Context, r lossRole) {
 	defer narrow.Close()
 	var grantedAt time.Time
 	lastError := ""
-	for wait := time.Duration(0); daemon.Sleep(ctx, wait); {
+	for wait := time.Duration(0); clock.Sleep(ctx, wait); {
 		wait = w.cfg.Load().Interval
 		if time.Since(grantedAt) < tokenRenewal &&
 			!isDenied(nodeloss.CheckAccess(ctx, narrow.Client, r.name)) {
@@ -54,7 +54,7 @@ func (w *Watcher) keepAccess(ctx context.Context, r lossRole) {
 
 // awaitAccess returns when the first token of this boot is there, or with false when ctx ends.
 func awaitAccess(ctx context.Context) bool {
-	for wait := time.Duration(0); daemon.Sleep(ctx, wait); wait = 100 * time.Millisecond {
+	for wait := time.Duration(0); clock.Sleep(ctx, wait); wait = 100 * time.Millisecond {
 		if _, err := os.Stat(facts.ControllerKubeconfig); !errors.Is(err, fs.ErrNotExist) {
 			return true
 		}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"twok/internal/clock"
 	"twok/internal/daemon"
 	"twok/internal/install"
 	"twok/internal/kube"
@@ -53,7 +54,7 @@ func (w *Watcher) watchForLosses(ctx context.Context) {
 		var running sync.WaitGroup
 		ctx, stop := context.WithCancel(ctx)
 		w.start(ctx, role, &running)
-		for was := role; role == was && daemon.Sleep(ctx, w.cfg.Load().Interval); {
+		for was := role; role == was && clock.Sleep(ctx, w.cfg.Load().Interval); {
 			role = w.readLossRole(role)
 		}
 		stop()

@@ -15,7 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	daemoncheck "twok/internal/daemon/check"
 	"twok/internal/kube"
 	"twok/internal/kubeadm/change"
@@ -100,7 +100,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 			w.log.Warn("the round failed and will be retried", zap.String("error", text))
 		}
 		w.lastError = text
-		if !daemon.Sleep(ctx, wait) {
+		if !clock.Sleep(ctx, wait) {
 			return nil
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"twok/arbiter"
+	"twok/internal/clock"
 	"twok/internal/daemon"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/agentreport"
@@ -236,7 +237,7 @@ func (a *Agent) ensureDataDir(ctx context.Context) error {
 		case !logged:
 			a.log.Warn("waiting for etcd's data directory", zap.String("data-dir", a.cfg().DataDir))
 		}
-		if !daemon.Sleep(ctx, a.cfg().Tick) {
+		if !clock.Sleep(ctx, a.cfg().Tick) {
 			return nil
 		}
 	}

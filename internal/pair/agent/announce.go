@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"twok/internal/clock"
 	"twok/internal/daemon"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
@@ -110,7 +111,7 @@ func (a *Agent) holdStart(ctx context.Context) {
 		return
 	}
 	for !a.cfg().Etcd.Process().Running && a.inspector.AwaitsRepair() &&
-		daemon.Sleep(ctx, observe.RaftInterval) {
+		clock.Sleep(ctx, observe.RaftInterval) {
 	}
 	starts := &a.starts
 	start := &announcement{done: make(chan struct{})}
@@ -158,7 +159,7 @@ func (a *Agent) lockEarly() {
 func (a *Agent) inspectStart(lock *member.Lock) {
 	ctx, cancel := context.WithTimeout(context.Background(), HookTimeout)
 	defer cancel()
-	for a.earlyLock.Load() == lock && daemon.Sleep(ctx, flagsInterval) {
+	for a.earlyLock.Load() == lock && clock.Sleep(ctx, flagsInterval) {
 		flags, err := a.cfg().Etcd.Flags(ctx)
 		if errors.Is(err, etcdprocess.ErrNotRunning) {
 			continue
@@ -211,7 +212,7 @@ func (a *announcedStarts) awaitRejoin(ctx context.Context, etcd func() etcdproce
 	defer cancel()
 	lastProgress := time.Now()
 	for !a.rejoinDone.Load() && time.Since(lastProgress) < HookTimeout {
-		if a.hasEnded(etcd()) || !daemon.Sleep(ctx, 20*time.Millisecond) {
+		if a.hasEnded(etcd()) || !clock.Sleep(ctx, 20*time.Millisecond) {
 			return
 		}
 		if a.rejoinUnderWay.Load() {

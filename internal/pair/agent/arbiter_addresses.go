@@ -7,7 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"twok/arbiter"
-	"twok/internal/daemon"
+	"twok/internal/clock"
 )
 
 // addressInterval limits the writes of the state file for a store whose addresses keep changing.
@@ -16,7 +16,7 @@ const addressInterval = time.Minute
 // keepArbiterAddresses saves the arbiter's addresses until ctx ends. A survivor needs the record to
 // start, and its name servers may need this etcd (P38).
 func (a *Agent) keepArbiterAddresses(ctx context.Context) {
-	for wait := time.Second; daemon.Sleep(ctx, wait); {
+	for wait := time.Second; clock.Sleep(ctx, wait); {
 		changed, err := a.stateFile.SetArbiterAddresses(arbiter.Addresses())
 		if err != nil {
 			a.log.Warn("the arbiter's addresses could not be stored", zap.Error(err))

@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/pair/agentreport"
 )
 
@@ -19,7 +19,7 @@ func (a *Agent) watchBinary(ctx context.Context) {
 		a.log.Debug("an upgrade of the binary will not be noticed", zap.Error(err))
 		return
 	}
-	for daemon.Sleep(ctx, agentreport.RenewInterval) {
+	for clock.Sleep(ctx, agentreport.RenewInterval) {
 		installed, err := os.Stat(path)
 		a.binaryReplaced.Store(err == nil && !os.SameFile(running, installed))
 	}

@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	etcdapi "twok/internal/etcd/api"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/failpoint"
@@ -83,7 +83,7 @@ func (a *Agent) campaign(ctx context.Context, c campaign) error {
 			if ok || err != nil {
 				return err
 			}
-			if !daemon.Sleep(ctx, 5*time.Millisecond) {
+			if !clock.Sleep(ctx, 5*time.Millisecond) {
 				return ctx.Err()
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"twok/arbiter"
+	"twok/internal/clock"
 	"twok/internal/daemon"
 	"twok/internal/daemon/check"
 	etcdsettings "twok/internal/etcd/settings"
@@ -130,7 +131,7 @@ func (a *Agent) inspectArbiter(ctx context.Context, f *preflight.Facts) {
 			rep, err = a.probe(ctx, suffix)
 		}
 		for try := 0; errors.Is(err, probe.ErrBusy) && try < 5; try++ {
-			if !daemon.Sleep(ctx, probeRetryInterval) {
+			if !clock.Sleep(ctx, probeRetryInterval) {
 				break
 			}
 			rep, err = a.probe(ctx, suffix)

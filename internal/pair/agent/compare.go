@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"twok/arbiter"
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	etcdapi "twok/internal/etcd/api"
 	"twok/internal/pair/digest"
 	"twok/internal/pair/failover"
@@ -154,7 +154,7 @@ func (a *Agent) whileBothReachable(ctx context.Context,
 	ctx, cancel := context.WithCancelCause(ctx)
 	for _, urls := range [][]string{{a.cfg().PeerURL}, survivor} {
 		go func() {
-			for lastContact := time.Now(); daemon.Sleep(ctx, memberTimeout/4); {
+			for lastContact := time.Now(); clock.Sleep(ctx, memberTimeout/4); {
 				callCtx, cancelCall := context.WithTimeout(ctx, memberTimeout/2)
 				_, _, err := etcdapi.First(callCtx, urls, a.cfg().Dialer.ServerVersion)
 				cancelCall()
@@ -210,7 +210,7 @@ func (a *Agent) awaitRevision(ctx context.Context, wait time.Duration, id uint64
 		if err == nil && st.Header.MemberId == id && st.Header.Revision >= revision {
 			return st
 		}
-		if !daemon.Sleep(ctx, 10*time.Millisecond) {
+		if !clock.Sleep(ctx, 10*time.Millisecond) {
 			return nil
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"twok/internal/clock"
 	"twok/internal/daemon"
 	"twok/internal/pair/control"
 	"twok/internal/pair/failover"
@@ -62,6 +63,6 @@ func (a *Agent) serveControl(ctx context.Context, dir fs.FileInfo) {
 		if !errors.Is(err, http.ErrServerClosed) && failures%60 == 0 {
 			a.log.Warn("twok hand-over and the hooks of etcd's unit cannot reach this agent", zap.Error(err))
 		}
-		daemon.Sleep(ctx, time.Second) // another process may have the socket's name
+		clock.Sleep(ctx, time.Second) // another process may have the socket's name
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/member"
 	"twok/internal/pair/observe"
@@ -65,7 +65,7 @@ func (x *executor) stop(ctx context.Context) error {
 		if err := x.unlock(); err != nil {
 			return err
 		}
-		if !daemon.Sleep(ctx, 20*time.Millisecond) {
+		if !clock.Sleep(ctx, 20*time.Millisecond) {
 			return fmt.Errorf("stop etcd: %w", walsurgery.ErrLocked)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/member"
@@ -55,7 +55,7 @@ func (a *Agent) followDataDir(ctx context.Context, d *lockedDir) error {
 		var g sync.WaitGroup
 		g.Go(func() { a.serveControl(same, d.info) })
 		g.Go(func() { a.writeFilesLater(same, d) })
-		for daemon.Sleep(ctx, dataDirInterval) && !a.replaced(d) {
+		for clock.Sleep(ctx, dataDirInterval) && !a.replaced(d) {
 		}
 		end()
 		g.Wait()
@@ -89,7 +89,7 @@ func (a *Agent) writeFilesLater(ctx context.Context, d *lockedDir) {
 		return
 	}
 	for member.Empty(a.cfg().DataDir) {
-		if !daemon.Sleep(ctx, a.cfg().Tick) {
+		if !clock.Sleep(ctx, a.cfg().Tick) {
 			return
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"twok/arbiter"
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/failpoint"
 	"twok/internal/pair/failover"
@@ -104,7 +104,7 @@ func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Ev
 	case failover.Release:
 		a.endBlankHold(act.Empty)
 		if err := a.syncFence(nil); err != nil && a.starting.latest.Load().Permit {
-			daemon.Sleep(ctx, releaseRetry)
+			clock.Sleep(ctx, releaseRetry)
 			return setOutcome(e, err)
 		}
 		return a.executor.perform(ctx, act, e)

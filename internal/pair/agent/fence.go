@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"twok/internal/clock"
 	"twok/internal/daemon"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
@@ -47,7 +48,7 @@ func (a *Agent) keepFence(ctx context.Context) {
 		case <-a.fence.due:
 		}
 		if !a.trySyncFence(nil) {
-			daemon.Sleep(ctx, time.Second)
+			clock.Sleep(ctx, time.Second)
 		}
 	}
 }

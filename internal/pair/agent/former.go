@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"twok/arbiter"
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/pair/bind"
 	"twok/internal/pair/failover"
 	"twok/internal/redact"
@@ -25,7 +25,7 @@ const retireInterval = 3 * time.Second
 // wait for one more write to the disk.
 func (a *Agent) keepNonce(ctx context.Context) {
 	for running := true; running; {
-		running = daemon.Sleep(ctx, time.Second)
+		running = clock.Sleep(ctx, time.Second)
 		if rec := a.lastRecord.Load(); rec != nil {
 			a.warnAtTimes("the record's nonce could not be stored",
 				a.stateFile.RecordNonce(rec.ID, rec.Nonce))
@@ -40,7 +40,7 @@ func (a *Agent) retireFormer(ctx context.Context) {
 	r := bind.Retirement{Former: arbiter.Current(cfg.Former.Open()), Present: cfg.Arbiter,
 		Quiet: bind.QuietTime}
 	log := a.log.With(zap.String("former-arbiter", redact.URLs(cfg.Former.URL)))
-	for daemon.Sleep(ctx, retireInterval) {
+	for clock.Sleep(ctx, retireInterval) {
 		present, ok := survivorsRecord(a.status.Load(), a.poller.Observation().Token)
 		if !ok {
 			continue

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/member"
 	"twok/internal/pair/observe"
@@ -27,7 +27,7 @@ func (a *Agent) watchFounding(ctx context.Context) {
 		if a.starting.latest.Load().Serves {
 			interval = observe.IdleTicks * a.cfg().Tick
 		}
-		if !daemon.Sleep(ctx, interval) {
+		if !clock.Sleep(ctx, interval) {
 			return
 		}
 		if now := member.IdentifyWAL(a.cfg().DataDir); now != wal {

@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"twok/internal/clock"
 	"twok/internal/daemon"
 	etcdapi "twok/internal/etcd/api"
 	etcdprocess "twok/internal/etcd/process"
@@ -123,7 +124,7 @@ func (a *Agent) mayHandOver(ctx context.Context) error {
 			why == failover.SnapshotDue
 	}
 	for end := time.Now().Add(time.Second); pending() && time.Now().Before(end); {
-		daemon.Sleep(ctx, a.cfg().Tick)
+		clock.Sleep(ctx, a.cfg().Tick)
 	}
 	st := a.Status()
 	// The other member removes this one by consensus. That needs no note of its agent (P34), and this

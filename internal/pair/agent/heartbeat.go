@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/notify"
 )
 
@@ -17,7 +17,7 @@ const heartbeatRetry = 10 * time.Second
 func (a *Agent) runHeartbeat(ctx context.Context) {
 	cfg := a.cfg()
 	hook := notify.NewHook(cfg.HeartbeatURLFile, os.Getenv)
-	for wait := newsInterval; daemon.Sleep(ctx, wait); {
+	for wait := newsInterval; clock.Sleep(ctx, wait); {
 		wait = newsInterval
 		if !a.newsView(ctx).Protected() {
 			continue

@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/liveappend"
@@ -123,7 +123,7 @@ func (a *Agent) sendToSameProcess(ctx context.Context,
 		return failover.RaftState{}, err
 	}
 	go func() {
-		for daemon.Sleep(ctx, 20*time.Millisecond) {
+		for clock.Sleep(ctx, 20*time.Millisecond) {
 			if err := exited(); err != nil {
 				fail(err)
 			}

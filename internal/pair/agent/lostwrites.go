@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"twok/arbiter"
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/pair/agentreport"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/lossnote"
@@ -41,7 +41,7 @@ func (a *Agent) noteLostWrites(before failover.Phase, s *failover.State) {
 
 // followLostWrites notices the acknowledgement, and where the data go.
 func (a *Agent) followLostWrites(ctx context.Context) {
-	for l := &a.lostWrites; daemon.Sleep(ctx, time.Second); {
+	for l := &a.lostWrites; clock.Sleep(ctx, time.Second); {
 		if l.unsaved.Load() != 0 || l.shown.Load() != nil {
 			a.syncLostWrites()
 		}

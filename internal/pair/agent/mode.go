@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"twok/internal/clock"
 	"twok/internal/daemon"
 	"twok/internal/pair/failover"
 )
@@ -74,7 +75,7 @@ func (a *Agent) executeInMode(ctx context.Context, act failover.Action,
 		a.log.Warn("observing: not done",
 			zap.String("would", would), zap.Stringer("phase", s.Phase), zap.Int("repeated", repeated))
 	}
-	daemon.Sleep(ctx, withheldDelay)
+	clock.Sleep(ctx, withheldDelay)
 	return failover.Event{Kind: act.Kind.Reply(), Outcome: failover.Failed}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"twok/internal/clock"
 	"twok/internal/daemon"
 	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/notify"
@@ -82,7 +83,7 @@ func (a *Agent) runNotifier(ctx context.Context) {
 	var sending sync.WaitGroup
 	sending.Go(func() { outbox.Run(ctx) })
 	counted := 0.0
-	for daemon.Sleep(ctx, newsInterval) {
+	for clock.Sleep(ctx, newsInterval) {
 		load(0)
 		total := outbox.GivenUp()
 		givenUp.WithLabelValues().Add(total - counted)

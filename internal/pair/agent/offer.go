@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"twok/arbiter"
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/daemon/check"
 	etcdapi "twok/internal/etcd/api"
 	etcdprocess "twok/internal/etcd/process"
@@ -25,7 +25,7 @@ import (
 
 // keepOffer keeps the report's offer up to date while the member leads alone.
 func (a *Agent) keepOffer(ctx context.Context) {
-	for daemon.Sleep(ctx, agentreport.RenewInterval) {
+	for clock.Sleep(ctx, agentreport.RenewInterval) {
 		st := a.Status()
 		if st.Phase() != failover.Alone {
 			a.offer.Store(nil)

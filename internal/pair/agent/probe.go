@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"twok/arbiter"
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/probe"
 	"twok/internal/pair/statefile"
@@ -52,7 +52,7 @@ func (a *Agent) probeStore(ctx context.Context) {
 	for {
 		member, cluster := a.poller.Identity()
 		if member == 0 || cluster == 0 { // a new member: it gets its ID when etcd starts
-			if !daemon.Sleep(ctx, a.cfg().Tick) {
+			if !clock.Sleep(ctx, a.cfg().Tick) {
 				return
 			}
 			continue
@@ -71,7 +71,7 @@ func (a *Agent) probeStore(ctx context.Context) {
 		if errors.Is(err, stores.ErrCircular) {
 			a.distrustStore("circular", err.Error(),
 				"put the record in a store at a third site that does not depend on this pair")
-			if !daemon.Sleep(ctx, maxProbeRetryInterval) {
+			if !clock.Sleep(ctx, maxProbeRetryInterval) {
 				return
 			}
 			continue
@@ -116,7 +116,7 @@ func (a *Agent) probeStore(ctx context.Context) {
 				log("the arbiter's store could not be probed", zap.Error(err), zap.Int("repeated", repeated))
 			}
 		}
-		if !daemon.Sleep(ctx, wait) {
+		if !clock.Sleep(ctx, wait) {
 			return
 		}
 		wait = min(2*wait, maxProbeRetryInterval)
@@ -129,7 +129,7 @@ func (a *Agent) watchExpiry(ctx context.Context, rep probe.Report) {
 	if rep.Credentials == nil {
 		return
 	}
-	for daemon.Sleep(ctx, expiryInterval) {
+	for clock.Sleep(ctx, expiryInterval) {
 		// Credentials that cannot be read fail each read of the record, which reports them.
 		if expiry, err := rep.Credentials.CredentialsExpiry(); err == nil {
 			rep.CredentialsExpiry = expiry

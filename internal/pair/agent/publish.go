@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"twok/internal/clock"
 	"twok/internal/daemon"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
@@ -207,7 +208,7 @@ func (v *survivorLiveness) isLost(f *statusFacts, s *failover.State, now time.Ti
 func (a *Agent) detectRestore(ctx context.Context) {
 	defer a.restored.Store(false)
 	var cluster uint64 // of the restored log; 0: it was not restored
-	for role := failover.Starting; daemon.Sleep(ctx, time.Second); {
+	for role := failover.Starting; clock.Sleep(ctx, time.Second); {
 		st := a.Status()
 		if st.Armed || st.Phase() == failover.Alone || a.cfg().Mode == daemon.Off {
 			return

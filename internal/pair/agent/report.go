@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"twok/internal/clock"
 	"twok/internal/daemon"
 	"twok/internal/daemon/check"
 	"twok/internal/pair/agentreport"
@@ -87,7 +88,7 @@ func (a *Agent) runReport(ctx context.Context) {
 			a.log.Warn("twok status cannot see this agent from the other member, because its report "+
 				"cannot be stored in etcd", zap.Error(err))
 		}
-		daemon.Sleep(ctx, minReportInterval)
+		clock.Sleep(ctx, minReportInterval)
 		select {
 		case <-ctx.Done():
 		case <-a.statusChanged:

@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"twok/internal/clock"
 	"twok/internal/daemon"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/maintain"
@@ -42,7 +43,7 @@ func (a *Agent) provokeSnapshots(ctx context.Context) {
 			wait = memberTimeout
 		}
 		for begun := time.Now(); time.Since(begun) < wait && a.inspector.EntriesToSnapshot() == due; {
-			if !daemon.Sleep(ctx, observe.RaftInterval) {
+			if !clock.Sleep(ctx, observe.RaftInterval) {
 				return
 			}
 		}
@@ -81,7 +82,7 @@ func (a *Agent) awaitSnapshot(ctx context.Context) (exposed bool) {
 	for a.inspector.IsExposed(ctx) {
 		fills := a.cfg().Mode == daemon.Enforce && a.mayFill() &&
 			a.inspector.EntriesToSnapshot() <= maxFill
-		if !fills || time.Now().After(end) || !daemon.Sleep(ctx, 5*observe.RaftInterval) {
+		if !fills || time.Now().After(end) || !clock.Sleep(ctx, 5*observe.RaftInterval) {
 			return true
 		}
 	}

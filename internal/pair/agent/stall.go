@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"twok/internal/clock"
 	"twok/internal/daemon"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/agentreport"
@@ -179,7 +180,7 @@ func (f *statusFacts) stuckRemedy(v verdict) string {
 func (a *Agent) watchStall(ctx context.Context) {
 	var last extent
 	var reader lastWordsReader
-	for daemon.Sleep(ctx, stallInterval) {
+	for clock.Sleep(ctx, stallInterval) {
 		f := &a.status.Load().facts
 		a.saveOutage(f)
 		if f.phase.HasLeader() {

@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"twok/arbiter"
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	etcdapi "twok/internal/etcd/api"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/observe"
@@ -162,7 +162,7 @@ func (a *Agent) requestSearch(l failover.List, err error) {
 
 // runSearch carries the searches out until ctx ends.
 func (a *Agent) runSearch(ctx context.Context) {
-	for daemon.Sleep(ctx, searchInterval) {
+	for clock.Sleep(ctx, searchInterval) {
 		select {
 		case <-ctx.Done():
 		case err := <-a.search.requests:

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"twok/arbiter/httpcas"
+	"twok/internal/clock"
 	etcdapi "twok/internal/etcd/api"
 	"twok/internal/linkproxy"
 	"twok/internal/pair/agent"
@@ -344,12 +345,10 @@ func (d *demo) until(ctx context.Context, what string, done func() bool) error {
 			return nil
 		}
 		d.emitStatus(what)
-		select {
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, 20*time.Millisecond) {
 			a, b := d.sites[0].status, d.sites[1].status
 			return fmt.Errorf("%w; a: %s: %s; b: %s: %s",
 				context.Cause(ctx), a.Reason, a.Remedy, b.Reason, b.Remedy)
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }

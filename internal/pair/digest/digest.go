@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"twok/internal/clock"
 	etcdapi "twok/internal/etcd/api"
 	"twok/internal/pair/member"
 )
@@ -117,10 +118,7 @@ func await(ctx context.Context, survivor clientv3.KV, revision int64) (member.Di
 		case waited > finishTimeout:
 			return member.Digest{}, ErrUnanswered
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pollInterval):
-		}
+		clock.Sleep(ctx, pollInterval)
 	}
 }
 

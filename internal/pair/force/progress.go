@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"twok/arbiter"
+	"twok/internal/clock"
 )
 
 // Progress is how far an order has come.
@@ -71,10 +72,8 @@ func Await(ctx context.Context, r arbiter.Register, order arbiter.Record,
 		if time.Now().After(deadline) {
 			return p, pending
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, progressInterval) {
 			return p, errors.New("interrupted")
-		case <-time.After(progressInterval):
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"twok/arbiter"
+	"twok/internal/clock"
 	etcdapi "twok/internal/etcd/api"
 	"twok/internal/pair/failover"
 	"twok/walsurgery"
@@ -45,11 +46,9 @@ func (s Sender) Send(ctx context.Context, act failover.Action) (failover.RaftSta
 		if saved.Answers(act) {
 			return saved, s.Tail.Sync()
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, pollInterval) {
 			return failover.RaftState{}, fmt.Errorf("etcd accepted the message but has not saved it: "+
 				"its WAL ends at %s in term %d: %w", last, state.Term, context.Cause(ctx))
-		case <-time.After(pollInterval):
 		}
 	}
 }

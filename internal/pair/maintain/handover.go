@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"twok/arbiter"
+	"twok/internal/clock"
 	etcdapi "twok/internal/etcd/api"
 	"twok/internal/pair/failover"
 )
@@ -58,10 +59,8 @@ func (d Drain) HandOver(ctx context.Context) (Outcome, error) {
 		if !passes || time.Until(deadline) < time.Second+surveyTimeout {
 			return out, err
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, time.Second) {
 			return out, nil
-		case <-time.After(time.Second):
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"twok/arbiter"
+	"twok/internal/clock"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/readback"
 )
@@ -50,10 +51,8 @@ func Change(ctx context.Context, r arbiter.Register, edit Edit) (arbiter.Record,
 		case class != arbiter.ErrConflict:
 			return rec, err
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, 50*time.Millisecond) {
 			return rec, errors.Join(err, ctx.Err())
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"twok/arbiter"
+	"twok/internal/clock"
 	etcdapi "twok/internal/etcd/api"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/force"
@@ -161,10 +162,7 @@ func (d Drain) await(ctx context.Context, out Outcome, deadline time.Time) (Outc
 			}
 			return d.cancelOrder(context.WithoutCancel(ctx), out)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pollInterval):
-		}
+		clock.Sleep(ctx, pollInterval)
 	}
 }
 

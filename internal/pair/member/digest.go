@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"hash/crc32"
 	"time"
+
+	"twok/internal/clock"
 )
 
 // Digest sums up every revision of every key that a database holds, up to one revision. That is all
@@ -91,11 +93,9 @@ func openAt(ctx context.Context, path string,
 		if err = errors.Join(err, d.Close()); err != nil {
 			return nil, 0, err
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, 20*time.Millisecond) {
 			return nil, 0, fmt.Errorf("wait for revision %d and the end of a compaction in %s: %w",
 				revision, path, ctx.Err())
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }

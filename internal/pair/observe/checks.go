@@ -11,7 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/daemon/check"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/preflight"
@@ -188,7 +188,7 @@ func (ins *Inspector) runChecks(ctx context.Context) {
 		ins.checkFiles(ctx)
 	}
 	for end := time.Now().Add(firstCheckTimeout); time.Now().Before(end) && !ins.poller.hasLeader(); {
-		if !daemon.Sleep(ctx, 50*time.Millisecond) {
+		if !clock.Sleep(ctx, 50*time.Millisecond) {
 			return
 		}
 	}
@@ -242,7 +242,7 @@ func (ins *Inspector) runChecks(ctx context.Context) {
 				bytes.Equal(ownCerts[0], presentedCertificate(ins.cfg().Dialer.ClientTLS)) &&
 				bytes.Equal(ownCerts[1], presentedCertificate(ins.cfg().Dialer.PeerTLS))
 		}
-		if !daemon.Sleep(ctx, minCheckInterval) ||
+		if !clock.Sleep(ctx, minCheckInterval) ||
 			!ins.Checks.sleep(ctx, wait-minCheckInterval, unchanged) {
 			return
 		}

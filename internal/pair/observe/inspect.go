@@ -18,7 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"twok/arbiter"
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	etcdapi "twok/internal/etcd/api"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/member"
@@ -75,7 +75,7 @@ func (ins *Inspector) Inspect(ctx context.Context, f *preflight.Facts, deep bool
 		// changed member list also reaches the database a moment late.
 		idsDiffer := f.Etcd.Member != 0 && f.Etcd.Data != 0 && f.Etcd.Member != f.Etcd.Data
 		settled := !idsDiffer && f.Etcd.Stored == nil
-		if settled || !daemon.Sleep(ctx, 300*time.Millisecond) {
+		if settled || !clock.Sleep(ctx, 300*time.Millisecond) {
 			break
 		}
 		ms = ins.inspectMembers(ctx, &f.Etcd)
@@ -138,7 +138,7 @@ func (ins *Inspector) inspectProcess(ctx context.Context, f *preflight.Facts) {
 		f.Process.LastLine = ins.stateFile.Site().Version
 		f.Locks.WALHeld, f.Locks.WAL = walsurgery.Locked(ins.cfg().walDir())
 		if f.Locks.WAL != nil || f.Etcd.Err == errNotAsked || f.Process.Err != nil || f.Process.Waiting ||
-			f.Process.Running == f.Locks.WALHeld || !daemon.Sleep(ctx, 200*time.Millisecond) {
+			f.Process.Running == f.Locks.WALHeld || !clock.Sleep(ctx, 200*time.Millisecond) {
 			return
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"twok/arbiter"
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/member"
 	pairtoken "twok/internal/pair/token"
@@ -223,7 +223,7 @@ func (ins *Inspector) RehearseOnce(ctx context.Context, rec *arbiter.Record,
 	var r rehearser
 	for {
 		d, why, _ := ins.rehearse(ctx, rec, o) // the reason names the error
-		if r.learn(d, why, 0) || r.wait == maxRehearsalWait || !daemon.Sleep(ctx, r.wait) {
+		if r.learn(d, why, 0) || r.wait == maxRehearsalWait || !clock.Sleep(ctx, r.wait) {
 			return why
 		}
 	}

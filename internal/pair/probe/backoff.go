@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"twok/arbiter"
-	"twok/internal/daemon"
+	"twok/internal/clock"
 )
 
 const (
@@ -47,7 +47,7 @@ func slowest(errs []error) (worst error) {
 // backOff makes the pause after err, and says whether to try again.
 func backOff(ctx context.Context, err error, n int) bool {
 	d, ok := backoffFor(err, n)
-	return ok && daemon.Sleep(ctx, d)
+	return ok && clock.Sleep(ctx, d)
 }
 
 // maxUnanswered is how often in a row a call without an answer is repeated. On a lossy link some

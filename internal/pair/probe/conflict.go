@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"twok/arbiter"
-	"twok/internal/daemon"
+	"twok/internal/clock"
 )
 
 const (
@@ -33,7 +33,7 @@ func (p *prober) replace(ctx context.Context, from arbiter.Version) (*Problem, e
 		if ok, err := p.write(ctx, 0, from); ok || err != nil {
 			return nil, err
 		}
-		if !daemon.Sleep(ctx, conflictPause) {
+		if !clock.Sleep(ctx, conflictPause) {
 			return nil, ctx.Err()
 		}
 		if _, now, err := p.read(ctx, p.clients[0]); err != nil {

@@ -9,13 +9,13 @@ import (
 	"sync"
 
 	"twok/arbiter"
-	"twok/internal/daemon"
+	"twok/internal/clock"
 )
 
 // race lets all clients swap from one version at once, while the last one reads.
 func (p *prober) race(ctx context.Context, from arbiter.Version) (*Problem, error) {
 	// A race that comes too early has no winner, and shows nothing.
-	if p.writeInterval > 0 && !daemon.Sleep(ctx, p.writeInterval) {
+	if p.writeInterval > 0 && !clock.Sleep(ctx, p.writeInterval) {
 		return nil, ctx.Err()
 	}
 	n := p.cfg.Clients

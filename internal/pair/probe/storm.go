@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"twok/arbiter"
-	"twok/internal/daemon"
+	"twok/internal/clock"
 )
 
 // stormTime bounds the storm on a store that is far away, for up to ten rounds.
@@ -40,7 +40,7 @@ func (p *prober) storm(ctx context.Context) (*Problem, error) {
 			// Calls get ctx, not until, because the outcome of a call that has begun is needed.
 			for until.Err() == nil {
 				if d := s.once(ctx, i); d > 0 {
-					daemon.Sleep(until, d)
+					clock.Sleep(until, d)
 				}
 			}
 		})

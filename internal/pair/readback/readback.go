@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"twok/arbiter"
+	"twok/internal/clock"
 )
 
 // ErrNotShown says that a write was answered as if it had succeeded, and that reads show the value
@@ -61,7 +62,7 @@ func (w Write) Do(ctx context.Context, r arbiter.Register) (State, error) {
 			return now, nil
 		}
 		refused := err == nil && class == arbiter.ErrConflict
-		if refused || i == len(pauses) || !sleep(ctx, pauses[i]) {
+		if refused || i == len(pauses) || !clock.Sleep(ctx, pauses[i]) {
 			return seen.last, seen.explain(r, answer)
 		}
 	}
@@ -87,7 +88,7 @@ func (w Write) swap(ctx context.Context, r arbiter.Register) error {
 		err := w.swapOnce(ctx, r)
 		t, throttled := errors.AsType[*arbiter.Throttled](err)
 		putOff := throttled && arbiter.Class(err) == arbiter.ErrUnavailable && t.After <= maxRetryAfter
-		if !putOff || n == maxPutOff || !sleep(ctx, max(t.After, time.Second)) {
+		if !putOff || n == maxPutOff || !clock.Sleep(ctx, max(t.After, time.Second)) {
 			return err
 		}
 	}
@@ -156,14 +157,4 @@ func (s reads) explain(r arbiter.Register, answer error) error {
 		return errors.Join(arbiter.ErrUnknown, answer, s.failure)
 	}
 	return answer
-}
-
-// sleep returns false if ctx has ended first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

@@ -14,7 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/kube"
 )
 
@@ -79,7 +79,7 @@ type mirror[T metav1.Object] struct {
 }
 
 func (m *mirror[T]) follow(ctx context.Context, a *api, pathWithQuery string) {
-	for version := "0"; daemon.Sleep(ctx, pollInterval); {
+	for version := "0"; clock.Sleep(ctx, pollInterval); {
 		stream, err := a.open(ctx, http.MethodGet, pathWithQuery+"&watch=1&resourceVersion="+version, "")
 		if err != nil {
 			continue

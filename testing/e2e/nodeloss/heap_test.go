@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/kube"
 	"twok/testing/lab"
 )
@@ -91,7 +91,7 @@ func BenchmarkHeap(b *testing.B) {
 	// The evictions take three reads of all pods, with pauses that grow with the machine's load.
 	ctx, cancel := context.WithTimeout(b.Context(), 5*lab.WaitTimeout)
 	defer cancel()
-	for len(s.answered(http.StatusOK, "delete", "web")) < 100 && daemon.Sleep(ctx, pollInterval) {
+	for len(s.answered(http.StatusOK, "delete", "web")) < 100 && clock.Sleep(ctx, pollInterval) {
 		live, all := heap()
 		mostLive = max(mostLive, live)
 		most = max(most, all)

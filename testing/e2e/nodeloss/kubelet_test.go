@@ -11,7 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/kube"
 )
 
@@ -38,7 +38,7 @@ func (m *machine) renew() {
 
 func (s *scenario) playKubelets() {
 	handled := map[string]string{} // versions by name
-	for daemon.Sleep(s.Context(), pollInterval) {
+	for clock.Sleep(s.Context(), pollInterval) {
 		for _, p := range s.pods.all() {
 			m := s.machines[strings.TrimPrefix(p.Spec.NodeName, s.id+"-")]
 			if m == nil || m.cutOff.Load() || m.holdsReports.Load() && p.Status.PodIP != "" {

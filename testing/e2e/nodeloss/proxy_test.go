@@ -18,7 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/kube"
 )
 
@@ -98,7 +98,7 @@ func (p *proxy) forwardRead(r *http.Request) (*http.Response, error) {
 	switch list := path.Base(r.URL.Path); {
 	case r.URL.Query().Get("continue") != "":
 	case list == "leases" && r.URL.Query().Has("resourceVersion"): // the poll beside the loop
-		daemon.Sleep(r.Context(), 8*pace)
+		clock.Sleep(r.Context(), 8*pace)
 	case list == "nodes":
 		s.rounds.Add(1)
 		time.Sleep(pace)

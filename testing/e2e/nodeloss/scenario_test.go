@@ -19,7 +19,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 
-	"twok/internal/daemon"
+	"twok/internal/clock"
 	"twok/internal/kube"
 	"twok/internal/nodeloss"
 	"twok/internal/nodeloss/placement"
@@ -180,7 +180,7 @@ func (s *scenario) patch(path, text string) {
 // until is lab.Until at a pace that many scenarios can keep side by side.
 func (s *scenario) until(what string, ok func() bool) {
 	s.Helper()
-	lab.Until(s.TB, what, func() bool { return ok() || !daemon.Sleep(s.Context(), pollInterval) })
+	lab.Until(s.TB, what, func() bool { return ok() || !clock.Sleep(s.Context(), pollInterval) })
 }
 
 // awaitRefusal waits until the log names a row of the table as the cause.

@@ -1,4 +1,4 @@
-package ui
+package daemon
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"twok/internal/daemon/setting"
+	"twok/internal/ui"
 )
 
 // MissingFlag is the error for a required setting that was not given.
@@ -25,10 +26,10 @@ func CheckUsage(c *cli.Context, settings setting.Set) error {
 		if c.NArg() == 1 && strings.Contains(c.Args().First(), "://") {
 			remedy = fmt.Sprintf("a URL goes after its flag: --%s %s", s.Name, c.Args().First())
 		}
-		return Hint(WithCode(MissingFlag{command, s.Name}, ExitUsage), remedy)
+		return ui.Hint(ui.WithCode(MissingFlag{command, s.Name}, ui.ExitUsage), remedy)
 	}
 	if c.NArg() > 0 && c.Command.ArgsUsage == "" {
-		return UsageError("%s takes no argument, got %q", command, c.Args().First())
+		return ui.UsageError("%s takes no argument, got %q", command, c.Args().First())
 	}
 	return nil
 }

@@ -1,0 +1,2 @@
+// Package clock waits for a time, or until a context ends.
+package clock
