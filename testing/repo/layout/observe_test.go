@@ -35,7 +35,7 @@ var readOnly = map[string]string{
 
 // harmless are the packages of this module, beside those, that it may import.
 var harmless = []string{
-	"twok/internal/connect", "twok/internal/daemon", "twok/internal/daemon/check",
+	"twok/internal/connect", "twok/internal/daemon", "twok/internal/clock", "twok/internal/daemon/check",
 	"twok/internal/pair/failover", "twok/internal/pair/preflight", "twok/internal/pair/raftconf",
 	"twok/internal/pair/vitals", "twok/internal/redact", "twok/internal/roundtrip",
 }
