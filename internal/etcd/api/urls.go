@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -179,13 +180,27 @@ func WrongScheme(ctx context.Context, rawURL string) error {
 	}
 	_, plain := errors.AsType[tls.RecordHeaderError](err)
 	switch {
-	case speaksTLS && u.Scheme == "http":
+	case speaksTLS && u.Scheme == "http" && !speaksPlain(ctx, u.Host):
 		return fmt.Errorf("%s speaks TLS: write https://%[1]s", u.Host)
 	case (plain || errors.Is(err, io.EOF)) && u.Scheme == "https": // etcd closes the connection
 		return fmt.Errorf("%s does not respond over TLS: if it does not use TLS, use http://%[1]s",
 			u.Host)
 	}
 	return nil
+}
+
+// speaksPlain is for a port with TLS, because etcd can serve both schemes on one.
+func speaksPlain(ctx context.Context, address string) bool {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/version", nil)
+	if err != nil {
+		return false
+	}
+	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+	if err != nil {
+		return false
+	}
+	defer resp.Body.Close()
+	return resp.StatusCode == http.StatusOK
 }
 
 // SameURLs says whether two lists have the same URLs, in any order.
