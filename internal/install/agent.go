@@ -72,9 +72,7 @@ func planAgent(ctx context.Context, in *installation) (err error) {
 		in.Dirs = append(in.Dirs, filepath.Dir(trace))
 	}
 	in.Unit.AllowPaths(writes...)
-	if _, err := os.Stat(string(paircert.Installed)); err == nil || in.options.RenewsCertificates {
-		writes = append(writes, "-"+string(paircert.Installed))
-	}
+	writes = append(writes, "-"+string(paircert.Installed)) // the agent renews them, if they exist
 	in.Unit.Set("ReadWritePaths", systemd.Words(writes...))
 	err = in.setShippedDefaults()
 	in.sayDowntime()

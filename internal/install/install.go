@@ -41,8 +41,6 @@ type Options struct {
 	// RecordSuffix follows the name in the join token, unless the agent has an arbiter already.
 	RecordSuffix string
 	Stage        Stage // of an agent's member
-	// RenewsCertificates says that the caller may issue some before the agent starts.
-	RenewsCertificates bool
 
 	// Confirm asks a person whether to do something. Nil: a script runs this, and gets no question.
 	Confirm func(ctx context.Context, action string) error

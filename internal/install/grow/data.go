@@ -35,8 +35,10 @@ func checkUnused(dataDir string) error {
 // contentOf names what a database has that a new one lacks, or is empty.
 func contentOf(dataDir string) (string, error) {
 	db, err := member.OpenDB(member.DBPath(dataDir))
-	if errors.Is(err, fs.ErrNotExist) && sizeOf(filepath.Join(dataDir, "member")) == 0 {
-		return "", nil // as a start leaves it that has found no cluster
+	info, statErr := os.Stat(member.DBPath(dataDir))
+	isBlank := errors.Is(statErr, fs.ErrNotExist) || statErr == nil && info.Size() == 0
+	if err != nil && isBlank && sizeOf(filepath.Join(dataDir, "member")) == 0 {
+		return "", nil // as a start leaves it that has found no cluster, or was stopped at once
 	}
 	if err != nil {
 		return "", err

@@ -74,7 +74,6 @@ func Init(ctx context.Context, o Options) (Result, error) {
 	// All clusters that began with etcd's default peer URL have the same IDs, so nothing but the name
 	// would keep two of them from using one record.
 	f.RecordSuffix = "." + arbiter.NewID()[:8]
-	f.RenewsCertificates = !f.Insecure
 	f.chooseToken(ctx, "")
 	return f.prepare(ctx)
 }

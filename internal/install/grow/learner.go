@@ -241,8 +241,8 @@ func (s *second) awaitCopy(ctx context.Context) error {
 		}
 		shown = progress
 		if time.Since(movedAt) > s.Wait {
-			return fmt.Errorf("the learner has received nothing for %v: check etcd's log, and that the "+
-				"first machine reaches %s; %s", s.Wait, strings.Join(s.etcd.Flags.PeerURLs, ","),
+			return fmt.Errorf("the learner has received nothing for %v: see etcd's log; if the first "+
+				"machine does not reach %s, %s", s.Wait, strings.Join(s.etcd.Flags.PeerURLs, ","),
 				unreachedRemedy)
 		}
 		if !clock.Sleep(ctx, 500*time.Millisecond) {

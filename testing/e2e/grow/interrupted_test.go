@@ -112,7 +112,7 @@ func TestUnfitSecondMachine(t *testing.T) {
 		w.says(w.b, join+" --wait 20s", 1, "the first machine")
 		w.must(w.net.Set())
 		w.hasOneVoter()
-		w.says(w.b, join+" --wait 15s --join --arbiter https://arbiter.example:7379/other", 1,
+		w.says(w.b, join+" --wait 15s --join --arbiter https://arbiter.example:7379/my-pair.other", 1,
 			"has not confirmed")
 		w.hasOneVoter()
 		w.says(w.a, "twok pair remove", 1, "running learner")
