@@ -29,7 +29,7 @@ func notifyTestCommand() *cli.Command {
 
 Sends a message, without retries. By default, it tries the URL and the proxy of the installed
 agent and those of the installed watcher, once if they are equal. It also calls the heartbeat URL
-once, even if the pair is not protected. Read the first line of each response, which the command
+once, even if the pair is not protected. Read the beginning of each response, which the command
 shows: some services refuse a message with the status 200.
 
 Exit codes:

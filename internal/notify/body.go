@@ -34,9 +34,10 @@ func parseTemplate(text string) (*template.Template, error) {
 		switch {
 		case err != nil: // its text may quote a key from the template
 			return nil, errors.New("the template after " + templateMark + " is invalid" +
-				strings.Replace(templateLine.FindString(err.Error()), "body:", " in its line ", 1))
+				strings.Replace(templateLine.FindString(err.Error()), "body:", " in its line ", 1) +
+				": check its braces, and its fields such as .Text, in " + Page + "#chat-services")
 		case len(sample) == 0:
-			return nil, errors.New("the template after " + templateMark + " is empty")
+			return nil, errors.New("the template's output is empty for some events")
 		case sample[0] == '{' && !json.Valid(sample):
 			return nil, errors.New("the template does not give valid JSON: write {{json .Text}}, " +
 				"without quotes around it")

@@ -102,8 +102,8 @@ func parseURL(data []byte) (endpoint, error) {
 	parts := markLine.Split(textfile.Decode(data), 2)
 	lines := textfile.Entries(parts[0])
 	if len(lines) != 1 {
-		return endpoint{}, fmt.Errorf("it must contain one line with a URL, apart from comments (#), "+
-			"but contains %d", len(lines))
+		return endpoint{}, fmt.Errorf("it must contain one line with a URL, apart from comments "+
+			"(#) and a template after ---, but contains %d", len(lines))
 	}
 	isInvisible := func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsPrint(r) }
 	text := setting.Unquote(strings.TrimFunc(lines[0], isInvisible))

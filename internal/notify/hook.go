@@ -54,7 +54,7 @@ func (h Hook) Equal(other Hook) bool {
 		h.proxy == other.proxy
 }
 
-// Post sends a message once. answer is the first line of the response, even beside an error.
+// Post sends a message once. answer is the beginning of the response, even beside an error.
 func (h Hook) Post(ctx context.Context, m Message) (answer string, err error) {
 	e, err := awaitURL(ctx, h.File)
 	if err != nil {
@@ -101,7 +101,7 @@ func (h Hook) call(ctx context.Context, method string, e endpoint, body []byte) 
 		return "", fail(cmp.Or(ctx.Err(), err))
 	}
 	defer resp.Body.Close()
-	answer := e.firstLine(resp.Body, req.Header.Get("Authorization"))
+	answer := e.beginning(resp.Body, req.Header.Get("Authorization"))
 	if resp.StatusCode/100 != 2 {
 		return answer, fail(statusError{"the server", resp.StatusCode, retryAfter(resp.Header)})
 	}
@@ -111,11 +111,11 @@ func (h Hook) call(ctx context.Context, method string, e endpoint, body []byte) 
 // words are what a secret consists of, however a server has quoted or escaped the rest.
 var words = regexp.MustCompile(`[[:alnum:]]{4,}`)
 
-// firstLine leaves out each word of the URL, and each word of the template that may be a key.
-func (e endpoint) firstLine(body io.Reader, authorization string) string {
+// beginning leaves out each word of the URL, and each word of the template that may be a key.
+func (e endpoint) beginning(body io.Reader, authorization string) string {
 	const maxRead, maxShown, shortestKey = 4096, 200, 16
 	data, _ := io.ReadAll(io.LimitReader(body, maxRead)) // the status alone says what has happened
-	line, _, _ := strings.Cut(strings.TrimSpace(string(data)), "\n")
+	line := strings.Join(strings.Fields(string(data)), " ") // indented JSON begins with only "{"
 	unescaped, _ := url.QueryUnescape(e.url.String())
 	secrets := strings.ToLower(e.url.String() + " " + unescaped + " " + authorization)
 	line = words.ReplaceAllStringFunc(line, func(word string) string {

@@ -145,7 +145,7 @@ func TestTemplates(t *testing.T) {
 	defer s.Close()
 	for template, want := range map[string]string{
 		"{{.Text}}": `text/plain; charset=UTF-8 a"b`,
-		`{"key": "R0UTINGKEY0123456789", "m": {{json .Text}}, "p": {{if eq .Severity "critical"}}9{{end}}0}`: `json; charset=UTF-8 {"key": "R0UTINGKEY0123456789", "m": "a\"b", "p": 90} no such key: … <nil>`,
+		`{"key": "R0UTINGKEY0123456789", "m": {{json .Text}}, "p": {{if eq .Severity "critical"}}9{{end}}0}`: `json; charset=UTF-8 {"key": "R0UTINGKEY0123456789", "m": "a\"b", "p": 90} no such key: … more <nil>`,
 		`{"m": "{{.Text}}"}`:                              "write {{json .Text}}",
 		"\n{{R0UTINGKEY0123456789":                        "invalid in its line 2",
 		`x{{if eq .Severity "critical"}}{{.Txet}}{{end}}`: "invalid in its line 1",

@@ -16,8 +16,8 @@ import (
 
 const certificatesPage = "docs/tasks/certificates.md"
 
-var errNotIssued = ui.Hint(errors.New("twok has not issued this etcd's certificates"),
-	"use the CA that has: "+certificatesPage)
+var errNotIssued = ui.Hint(errors.New(string(paircert.Installed)+" has no CA for that"),
+	"run this on a member whose certificates `twok pair init` has issued, or use your own CA")
 
 // RenewCertificates issues this member's certificates again, also for the address if it is given.
 func RenewCertificates(address string) (Result, error) {

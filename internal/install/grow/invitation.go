@@ -111,7 +111,8 @@ func parseInvitation(text string) (v invitation, err error) {
 		v.cert, err = x509.ParseCertificate(body[certAt:])
 	}
 	if err != nil || withChecksum(body) != text {
-		return v, ui.Hint(ui.UsageError("the invitation is damaged or incomplete"), printsInvitation)
+		return v, ui.Hint(ui.UsageError("the invitation is damaged or incomplete"),
+			"paste all of it, up to the eight characters after its last dot; "+printsInvitation)
 	}
 	return v, nil
 }

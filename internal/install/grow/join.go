@@ -111,8 +111,9 @@ func (s *second) result() (Result, error) {
 	}
 	var url string
 	r.ProxyCommand, url = s.proxyCommand()
-	r.Next = append(r.Next, "A client that knows only one member fails with it. Run this on each "+
-		"machine of the pair, and point its clients to "+url+" (docs/clients.md):")
+	r.Next = append(r.Next, "A client that knows only one member fails when that member does. "+
+		"Run this on each machine of the pair, and point its clients to "+url+
+		" (docs/clients.md):")
 	return r, err
 }
 

@@ -61,6 +61,10 @@ func Leave(ctx context.Context, o Options) (Result, error) {
 	s.show("Let the other member lead alone. Clients that know only this member lose etcd.")
 	s.show("Stop and disable " + s.unit.Name + ", remove the agent, and set the data aside.")
 	s.showChanges(edit.Changes)
+	if _, err := os.Stat(string(paircert.Installed)); err == nil {
+		s.show("Delete the certificates and the CAs' keys in " + string(paircert.Installed) +
+			". An installed proxy keeps its certificate, and goes on working with the other member.")
+	}
 	if err := s.confirm(ctx, "take this member out"); err != nil || s.Print != nil {
 		return Result{}, err
 	}
@@ -239,9 +243,10 @@ func (f *first) agreeToRemoval(ctx context.Context, rec arbiter.Record) error {
 	}
 	if f.restarts {
 		f.showChanges(f.edit.Changes)
-		f.show("Delete twok's certificates. Clients on other machines that use them lose etcd.")
+		f.show("Delete twok's certificates. Clients on other machines that use them lose etcd. " +
+			"A proxy that uses them here is pointed to this member, and restarted.")
 		f.showRestart(ctx)
-		questions = append(questions, "restart etcd without them")
+		questions = append(questions, "restart etcd without twok's certificates")
 	}
 	if len(questions) == 0 {
 		return nil

@@ -150,7 +150,7 @@ func TestIssuedCertificates(t *testing.T) {
 			if out := w.a.Says("twok status", 0, "twok pair remove"); strings.Contains(out, "undrain") {
 				t.Errorf("the member has left for good:\n%s", out)
 			}
-			w.unchanged(w.a, func() { w.a.Says("twok pair remove", 1, "restart etcd without them") })
+			w.unchanged(w.a, func() { w.a.Says("twok pair remove", 1, "restart etcd without twok's certificates") })
 			for range 2 {
 				w.a.Says("twok pair remove --yes", 0, "one member again")
 			}
