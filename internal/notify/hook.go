@@ -114,7 +114,7 @@ var words = regexp.MustCompile(`[[:alnum:]]{4,}`)
 // beginning leaves out each word of the URL, and each word of the template that may be a key.
 func (e endpoint) beginning(body io.Reader, authorization string) string {
 	const maxRead, maxShown, shortestKey = 4096, 200, 16
-	data, _ := io.ReadAll(io.LimitReader(body, maxRead)) // the status alone says what has happened
+	data, _ := io.ReadAll(io.LimitReader(body, maxRead))    // the status alone says what has happened
 	line := strings.Join(strings.Fields(string(data)), " ") // indented JSON begins with only "{"
 	unescaped, _ := url.QueryUnescape(e.url.String())
 	secrets := strings.ToLower(e.url.String() + " " + unescaped + " " + authorization)
