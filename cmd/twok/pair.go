@@ -99,8 +99,8 @@ func pairLeaveCommand() *cli.Command {
 		Name: "leave", Usage: "take this machine's member out of the pair for good",
 		Description: `   twok pair leave
 
-Drains this member, disables its etcd, removes its agent, and sets its data aside. It deletes the
-certificates that twok has issued here. Move the clients to the other member first.` + growExitCodes,
+Drains this member, disables its etcd, removes its agent, and sets its data aside. It deletes
+the certificates that twok has issued here. Move the clients to the other member first.` + growExitCodes,
 	})
 }
 
