@@ -100,7 +100,8 @@ func pairLeaveCommand() *cli.Command {
 		Description: `   twok pair leave
 
 Drains this member, disables its etcd, removes its agent, and sets its data aside. It deletes
-the certificates that twok has issued here. Move the clients to the other member first.` + growExitCodes,
+the certificates that twok has issued here. Move the clients to the other member first.` +
+			growExitCodes,
 	})
 }
 

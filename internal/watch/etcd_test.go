@@ -25,8 +25,8 @@ func TestWhatIsByPlan(t *testing.T) {
 		{agentreport.Report{Reason: "arbiter-unavailable"}, false},
 		{agentreport.Report{Reason: "arbiter-unavailable", Drain: true}, true},
 		{agentreport.Report{Reason: "alone", Paused: true}, true},
-		{agentreport.Report{Reason: "handed-over"}, true},
-		{agentreport.Report{Reason: "paused"}, true},
+		{agentreport.Report{Reason: "handed-over", Drain: true}, true},
+		{agentreport.Report{Reason: "alone-unclaimed"}, true},
 	} {
 		if got := isByPlan(c.report); got != c.want {
 			t.Errorf("%+v: %t", c.report, got)

@@ -351,7 +351,12 @@ func TestAlertsAndDashboardOnAPair(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	webhook := filepath.Join(t.TempDir(), "url") // without one, its metrics have no series
+	if err := os.WriteFile(webhook, []byte(lab.NewWebhook(t, nil).URL), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	pair := lab.StartPair(t, "3.7", func(c *lab.Config) {
+		c.AgentFlags = append(c.AgentFlags, "--notify-url-file", webhook)
 		if c.TLS = tls; *picture != "" {
 			c.ClaimAfter, c.HeadStart = 0, 0 // as by default
 		}
