@@ -19,7 +19,6 @@ export TWOK_LINKS := $(LINKS)
 
 PACKAGES ?=
 ETCD ?= 3.7
-BENCH_ROUNDS ?= 20
 FOR ?= 60m
 HOURS ?= 1
 SAFETY ?=
@@ -57,7 +56,7 @@ RACE_SKIP := $(RACE_SKIP)|RandomFaults|AtAnyMoment|ALateFence|BootAfterTheFence|
 
 .PHONY: build help image tools etcd demo demo-s3 demo-etcd demo-configmap gate check-all test \
 	test-compat test-models test-race test-versions test-stores test-scenarios test-pods test-upgrade \
-	test-full test-oldest test-kubernetes test-kubernetes-full test-network test-safety matrix bench \
+	test-full test-oldest test-kubernetes test-kubernetes-full test-network test-safety \
 	test-proxy test-proxy-full bench-proxy test-endpoints bench-endpoints \
 	lint rules proof proof-long mutants soak replay experiments clean FORCE
 
@@ -352,7 +351,7 @@ bench-leader: bin/twok ## twok leader beside plain etcd; as root: make bench-lea
 .PHONY: bench-control
 bench-control: ## slow and lossy members: a plain pair, three members, the last release and this commit; as root
 	@run="go run ./testing/bench/experiment/cmd --only control --out $$(mkdir -p bin && mktemp -d bin/bench.XXXX)"; \
-	$$run --versions 3.6 --total 1 && $$run --table
+	$$run --versions 3.6 --total 1
 
 LINKS_FOR ?= 10m
 .PHONY: test-links
@@ -363,24 +362,12 @@ test-links: ## no needless reaction on any link profile in ten minutes; as root:
 		testing/tools/side-by-side.sh ./testing/e2e/links 3 /cities /far /lossy
 	@TWOK_LINKS_FOR=$(LINKS_FOR) go test -count=1 -timeout 1h -v ./testing/e2e/links -run RejoinFromAfar
 
-matrix: bin/twok ## every fault on every etcd release with etcd's own timing
-	@go run ./testing/bench/figures
-
-bench: bin/twok ## failover times, the hand-over and the idle cost, for docs/testing.md
-	@go run ./testing/bench/figures --cuts link,kill-leader --rounds $(BENCH_ROUNDS)
-	@go run ./testing/bench/figures --cuts link --versions 3.6 --rounds $(BENCH_ROUNDS) \
-		--agent '--claim-after 5s' --arbiter-rtt 50ms
-	@go run ./testing/bench/figures --rest 60s
-	@if [ "$$(id -u)" != 0 ]; then echo "left out: the floor beside three voters and the hand-over need root"; exit; fi; \
-	run="go run ./testing/bench/experiment/cmd --only floor,hand-over --out $$(mktemp -d bin/bench.XXXX)"; \
-	$$run --total 10 && $$run --table
-
 .PHONY: bench-links
-bench-links: bin/twok ## failover, hand-over and rejoin on links with delay, beside three members; as root
+bench-links: ## failover, hand-over and rejoin on links with delay, beside three members; as root
 	@run="go run ./testing/bench/experiment/cmd --only distant,distant-rejoin,takeover --out $$(mktemp -d bin/bench.XXXX)"; \
-	$$run --versions 3.7 --total 3 && $$run --table && $$run --chart docs/downtime.svg
+	$$run --versions 3.7 --total 3 --chart docs/downtime.svg
 
-experiments: bin/twok ## what docs/testing.md reports; runs add up: make experiments EXPERIMENTS='--total 100 --for 30m'
+experiments: ## what docs/testing.md reports; runs add up: make experiments EXPERIMENTS='--total 100 --for 30m'
 	@go run ./testing/bench/experiment/cmd $(EXPERIMENTS)
 
 lint: ## formatting, vet, staticcheck and the rules for imports

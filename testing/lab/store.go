@@ -148,3 +148,14 @@ func OpenArbiter(twok, addr, dir string) []string {
 	return []string{"/usr/bin/env", "TWOK_SERVE_INSECURE=true", twok, "arbiter", "serve",
 		"--listen", addr, "--dir", dir}
 }
+
+// Setenv gives this process a store's Env, because the libraries of some stores read it there.
+func Setenv(env []string) error {
+	for _, kv := range env {
+		name, value, _ := strings.Cut(kv, "=")
+		if err := os.Setenv(name, value); err != nil {
+			return err
+		}
+	}
+	return nil
+}

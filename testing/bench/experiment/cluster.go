@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 
+	"twok/testing/lab"
 	"twok/testing/lab/cluster"
 )
 
@@ -36,4 +38,32 @@ func (s *Session) withCluster(ctx context.Context, o cluster.Options, large bool
 		return err
 	}
 	return f(c, leader)
+}
+
+// onLoopback is withCluster for a pair without network namespaces, which f gets when it is whole.
+func (s *Session) onLoopback(ctx context.Context, cfg lab.Config, large bool,
+	f func(*lab.Cluster) error) (err error) {
+	if links := os.Getenv(cluster.LinksVariable); links != "" {
+		return fmt.Errorf("this pair runs on loopback, and cannot have the links %s: "+
+			"use the experiment distant", links)
+	}
+	cfg.Dir, cfg.Twok, cfg.Etcd = s.Dir, s.Program(Twok), s.Bin
+	c, err := lab.NewCluster(cfg)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err = errors.Join(err, c.Close()); err == nil || large {
+			for _, site := range lab.Sites {
+				err = errors.Join(err, os.RemoveAll(c.Site(site).DataDir))
+			}
+		}
+	}()
+	if err := c.Start(ctx); err != nil {
+		return err
+	}
+	if _, err := c.WaitWhole(ctx, nil); err != nil {
+		return err
+	}
+	return f(c)
 }

@@ -6,48 +6,123 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
 	"time"
 
+	"twok/arbiter/httpcas"
 	"twok/internal/pair/stores"
 	"twok/testing/chaos/trace"
 	"twok/testing/lab"
 )
 
-// Cuts starts a pair, and cuts and heals it n times in this way. add gets the times of each round,
-// even of one that lost a write. A lost write is an error, and so is a refused trace.
-func Cuts(ctx context.Context, cfg lab.Config, kind lab.CutKind, n int, add func(map[string]float64, map[string]string) error) (err error) {
-	if n > 1 {
+// The cases of cuts that break the link of a pair whose arbiter is not the usual one.
+const (
+	farCase     = "link-far-arbiter"
+	storePrefix = "link-on-" // and one of lab.StoreKinds
+)
+
+// cuts breaks and heals a pair on loopback, so it needs no privileges.
+func cuts() Experiment {
+	var cases []string
+	for _, kind := range lab.CutKinds {
+		cases = append(cases, string(kind))
+	}
+	cases = append(cases, farCase)
+	for _, kind := range lab.StoreKinds {
+		cases = append(cases, storePrefix+kind)
+	}
+	return Experiment{
+		Name:     "cuts",
+		About:    "a pair with claim-after 3s is cut and healed, while eight clients write",
+		Cases:    cases,
+		Stores:   true,
+		Batch:    20,
+		Programs: []Program{Twok},
+		Run:      runCuts,
+		Table:    tableCuts,
+	}
+}
+
+func runCuts(ctx context.Context, s *Session, n int) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(5+n)*time.Minute)
+	defer cancel()
+	cfg := lab.Config{
+		Mode:         lab.Supervise,
+		ClaimAfter:   3 * time.Second,
+		PollInterval: 10 * time.Millisecond, // the resolution of the time until the pair is whole
 		// Losses every few seconds would hold each promotion down for longer (F35).
-		cfg.AgentFlags = append(slices.Clone(cfg.AgentFlags), "--hold-down", "0")
+		AgentFlags: []string{"--hold-down", "0"},
+	}
+	kind := lab.CutLink
+	switch store, isStore := strings.CutPrefix(s.Case, storePrefix); {
+	case isStore:
+		server, startErr := lab.StartStore(ctx, store, filepath.Join(s.Dir, "store"), s.Log)
+		if startErr != nil {
+			return startErr
+		}
+		defer func() { err = errors.Join(err, server.Close()) }()
+		if err := lab.Setenv(server.Env); err != nil {
+			return err
+		}
+		cfg.Arbiter, cfg.AgentEnv = server.URL, server.Env
+	case s.Case == farCase:
+		store, openErr := httpcas.NewServer(filepath.Join(s.Dir, "store"))
+		if openErr != nil {
+			return openErr
+		}
+		defer func() { err = errors.Join(err, store.Close()) }()
+		server := httptest.NewServer(far(store, 50*time.Millisecond))
+		defer server.Close()
+		cfg.Arbiter, cfg.ClaimAfter = server.URL+"/pair", 5*time.Second
+	default:
+		kind = lab.CutKind(s.Case)
 	}
 	if cfg.Arbiter != "" {
 		if cfg.Register, err = stores.Open(cfg.Arbiter, nil); err != nil {
 			return err
 		}
 	}
-	cfg.PollInterval = 10 * time.Millisecond // the resolution of the time until the pair is whole
-	c, err := lab.NewCluster(cfg)
+	var traces [2]string
+	if err := s.onLoopback(ctx, cfg, false, func(c *lab.Cluster) error {
+		traces = [2]string{c.Site("a").Trace, c.Site("b").Trace}
+		return cutAll(ctx, c, kind, n, s.Add)
+	}); err != nil {
+		return err
+	}
+	ls, err := trace.Read(traces[0], traces[1])
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(cutAll(ctx, c, kind, n, add), c.Close()); err != nil {
-		return err
-	}
-	ls, err := trace.Read(c.Site("a").Trace, c.Site("b").Trace)
-	if err == nil {
-		err = errors.Join(trace.Replay(ls), trace.Assert(ls, trace.Allowed{}))
-	}
-	return err
+	return errors.Join(trace.Replay(ls), trace.Assert(ls, trace.Allowed{}))
 }
 
+// far serves as a distant store does. A call opens a connection, shakes hands for TLS and sends its
+// request, so it arrives after two and a half round trips.
+func far(store http.Handler, rtt time.Duration) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		time.Sleep(rtt * 5 / 2)
+		store.ServeHTTP(w, r) // a small answer is sent when the handler returns
+		time.Sleep(rtt / 2)
+	}
+}
+
+func tableCuts(s Summary) string {
+	table := "| Cut | etcd | Runs | Cut → first write | Healed → whole | Survivor | Writes lost " +
+		"| Needless stops of the loser |\n|---|---|---|---|---|---|---|---|\n"
+	for _, c := range s.Of("cuts") {
+		v := c.Values
+		table += fmt.Sprintf("| %s | %s | %s | %s | %s | %s | %.0f of %.0f | %.0f |\n",
+			c.Case, c.Etcd, runs(c), seconds(v["first_write"]), seconds(v["whole"]),
+			tally(c.Notes["survivor"]), v["lost"].Sum, v["acked"].Sum, v["needless_stops"].Sum)
+	}
+	return table
+}
+
+// cutAll cuts and heals the pair n times. add gets each round, even one that lost a write.
 func cutAll(ctx context.Context, c *lab.Cluster, kind lab.CutKind, n int, add func(map[string]float64, map[string]string) error) error {
-	if err := c.Start(ctx); err != nil {
-		return err
-	}
-	if _, err := c.WaitWhole(ctx, nil); err != nil {
-		return err
-	}
 	w, err := lab.StartWriter(lab.WriterConfig{Endpoints: []string{c.Site("a").ClientURL, c.Site("b").ClientURL},
 		Clients: 8, Deadline: 300 * time.Millisecond, Pause: 10 * time.Millisecond})
 	if err != nil {

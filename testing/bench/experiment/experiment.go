@@ -20,6 +20,8 @@ type Experiment struct {
 	Namespaces bool
 	// DataSet says that some cases start with lab.DataSet.
 	DataSet bool
+	// Stores says that some cases start a server of lab.StoreKinds.
+	Stores bool
 	// Batch is how many runs one session makes at most; 0: one. A session is for what runs can share.
 	Batch int
 	// Programs are the forms of twok that it needs.
@@ -32,7 +34,9 @@ type Experiment struct {
 
 // All is the registry, in the order of the document.
 func All() []Experiment {
-	return []Experiment{commitLag(), promotionHole(), baselines(), floor(), handOver(), returnCost(), distant(), distantRejoin(), takeover(), control(), steadyState()}
+	return []Experiment{cuts(), commitLag(), promotionHole(), baselines(), floor(), handOver(),
+		returnCost(), distant(), distantRejoin(), takeover(), control(), steadyState(), rest(),
+		memory()}
 }
 
 // Select returns the experiments of these names, all if there are none.

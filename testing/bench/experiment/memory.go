@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,38 +19,61 @@ import (
 	"twok/walsurgery"
 )
 
-// MemoryLimit is what an agent may need for a claim, a rejoin or an undrain, in bytes.
-const MemoryLimit = 100e6
+// memoryLimit is what an agent may need for a claim, a rejoin or an undrain, in bytes.
+const memoryLimit = 100e6
 
-// Footprint is what the agents needed for one step.
-type Footprint struct {
-	Step          string
-	WAL, Database int64 // bytes before the step, at the site of the agent that does the work
-	Peak          int64 // the highest resident size of that agent, mapped files included
-	Took          time.Duration
+// memoryCases are the bytes of all values, and of one.
+var memoryCases = map[string]struct{ total, value int }{
+	"200MB":         {200e6, 1e6},
+	"200MB-of-10kB": {200e6, 1e4},
+	"2GB":           {2e9, 1e6},
 }
 
-// Memory starts a pair, writes so many megabytes in values of valueSize bytes, and hands add what a
-// claim, a rejoin and an undrain needed. The kernel refuses the agents memory beyond MemoryLimit. An
-// agent that dies of that, or whose resident size is above it, is an error.
-func Memory(ctx context.Context, cfg lab.Config, megabytes, valueSize int, add func(Footprint)) (err error) {
+// memory fills a pair, and measures what a claim, a rejoin and an undrain need. The kernel refuses
+// the agents memory beyond memoryLimit. An agent that dies of that, or whose resident size is above
+// it, is an error.
+func memory() Experiment {
+	return Experiment{
+		Name:     "memory",
+		About:    "the agents' peak memory in a claim, a rejoin and an undrain, by the size of the data",
+		Cases:    slices.Sorted(maps.Keys(memoryCases)),
+		Programs: []Program{Twok},
+		Run:      runMemory,
+		Table:    tableMemory,
+	}
+}
+
+func runMemory(ctx context.Context, s *Session, _ int) error {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Minute)
+	defer cancel()
+	total := int64(memoryCases[s.Case].total)
 	// Each site has its log, a copy of it, and a database that is up to twice as large.
-	if err := cluster.CheckFreeSpace(cfg.Dir, int64(megabytes)*10e6+1e9); err != nil {
+	if err := cluster.CheckFreeSpace(s.Dir, 10*total+1e9); err != nil {
 		return err
 	}
-	cfg.Mode = lab.External // a supervised etcd would inherit the limit
-	cfg.EtcdFlags = append(slices.Clone(cfg.EtcdFlags), fmt.Sprint("--quota-backend-bytes=", int64(megabytes)*4e6+2e9))
-	c, err := lab.NewCluster(cfg)
-	if err != nil {
-		return err
+	cfg := lab.Config{
+		Mode:       lab.External, // a supervised etcd would inherit the limit
+		ClaimAfter: 3 * time.Second,
+		EtcdFlags:  []string{fmt.Sprint("--quota-backend-bytes=", 4*total+2e9)},
 	}
-	defer func() { err = errors.Join(err, c.Close()) }()
-	if err := c.Start(ctx); err != nil {
-		return err
+	return s.onLoopback(ctx, cfg, true, func(c *lab.Cluster) error { return s.footprints(ctx, c) })
+}
+
+func tableMemory(s Summary) string {
+	table := "| Data | etcd | Runs | Step | WAL | Database | Peak RSS | Time |\n" +
+		"|---|---|---|---|---|---|---|---|\n"
+	for _, c := range s.Of("memory") {
+		for _, step := range []string{"claim", "rejoin", "undrain"} {
+			v := func(name string) Dist { return c.Values[step+"_"+name] }
+			table += fmt.Sprintf("| %s | %s | %s | %s | %.0f MB | %.0f MB | %s | %s |\n",
+				c.Case, c.Etcd, runs(c), step, v("wal").P50/1e6, v("database").P50/1e6,
+				megabytes(v("peak")), seconds(v("took")))
+		}
 	}
-	if _, err := c.WaitWhole(ctx, nil); err != nil {
-		return err
-	}
+	return table
+}
+
+func (s *Session) footprints(ctx context.Context, c *lab.Cluster) error {
 	for _, name := range lab.Sites {
 		if err := limitMemory(c.Site(name).AgentPID()); err != nil {
 			return err
@@ -58,11 +82,13 @@ func Memory(ctx context.Context, cfg lab.Config, megabytes, valueSize int, add f
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go watchAgents(ctx, c, cancel)
-	if err := fillPair(ctx, c, megabytes*1e6/valueSize, valueSize); err != nil {
+	size := memoryCases[s.Case]
+	if err := fillPair(ctx, c, size.total/size.value, size.value); err != nil {
 		return errors.Join(err, context.Cause(ctx))
 	}
 
 	var survivor string
+	values := map[string]float64{}
 	for _, step := range []struct {
 		name string
 		do   func() (worker string, err error)
@@ -73,23 +99,24 @@ func Memory(ctx context.Context, cfg lab.Config, megabytes, valueSize int, add f
 			survivor, err = survivorOf(ctx, c)
 			return survivor, err
 		}},
-		{"return", func() (string, error) {
+		{"rejoin", func() (string, error) {
 			c.HealLink()
 			_, err := c.WaitWhole(ctx, nil)
 			return lab.Other(survivor), err
 		}},
-		{"drain, undrain", func() (string, error) {
-			return lab.Other(survivor), drainAndUndrain(ctx, cfg.Twok, c, lab.Other(survivor))
+		{"undrain", func() (string, error) {
+			return lab.Other(survivor), drainAndUndrain(ctx, s.Program(Twok), c, lab.Other(survivor))
 		}},
 	} {
 		f, err := footprint(c, step.do)
 		if err != nil {
 			return fmt.Errorf("%s: %w", step.name, errors.Join(err, context.Cause(ctx)))
 		}
-		f.Step = step.name
-		add(f)
+		for name, x := range f {
+			values[step.name+"_"+name] = x
+		}
 	}
-	return nil
+	return s.Add(values, nil)
 }
 
 func fillPair(ctx context.Context, c *lab.Cluster, values, size int) error {
@@ -133,40 +160,39 @@ func watchAgents(ctx context.Context, c *lab.Cluster, cancel context.CancelCause
 	}
 }
 
-// footprint measures one step. Both agents are held to the limit.
-func footprint(c *lab.Cluster, do func() (worker string, err error)) (f Footprint, err error) {
-	before := map[string]Footprint{}
+// footprint measures one step at the site of the agent that does the work: the sizes of the data
+// before it, and the highest resident size, mapped files included. Both agents are held to the limit.
+func footprint(c *lab.Cluster, do func() (worker string, err error)) (map[string]float64, error) {
+	sites := map[string]map[string]float64{}
 	for _, name := range lab.Sites {
-		if f.WAL, f.Database, err = dataSizes(c, name); err != nil {
-			return f, err
+		wal, database, err := dataSizes(c, name)
+		if err != nil {
+			return nil, err
 		}
-		before[name] = f
+		sites[name] = map[string]float64{"wal": float64(wal), "database": float64(database)}
 		const resetPeak = "5"
 		path := fmt.Sprintf("/proc/%d/clear_refs", c.Site(name).AgentPID())
 		if err := os.WriteFile(path, []byte(resetPeak), 0); err != nil {
-			return f, err
+			return nil, err
 		}
 	}
 	begun := time.Now()
 	worker, err := do()
 	if err != nil {
-		return f, err
+		return nil, err
 	}
-	f = before[worker]
-	f.Took = time.Since(begun)
+	sites[worker]["took"] = time.Since(begun).Seconds()
 	for _, name := range lab.Sites {
 		peak, err := statusBytes(c.Site(name).AgentPID(), "VmHWM")
 		if err != nil {
-			return f, err
+			return nil, err
 		}
-		if peak > MemoryLimit {
-			return f, fmt.Errorf("the agent of %s took %d MB", name, peak/1e6)
+		if peak > memoryLimit {
+			return nil, fmt.Errorf("the agent of %s took %d MB", name, peak/1e6)
 		}
-		if name == worker {
-			f.Peak = peak
-		}
+		sites[name]["peak"] = float64(peak)
 	}
-	return f, nil
+	return sites[worker], nil
 }
 
 // dataSizes are those of a site's log and database.
@@ -184,14 +210,14 @@ func dataSizes(c *lab.Cluster, site string) (wal, database int64, err error) {
 }
 
 // limitMemory lets a process map as much more writable memory as its resident size is below
-// MemoryLimit. Unlike a cgroup this needs no privilege. It does not count the page cache.
+// memoryLimit. Unlike a cgroup this needs no privilege. It does not count the page cache.
 func limitMemory(pid int) error {
 	mapped, err1 := statusBytes(pid, "VmData")
 	resident, err2 := statusBytes(pid, "VmRSS")
 	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}
-	limit := uint64(mapped + MemoryLimit - resident)
+	limit := uint64(mapped + memoryLimit - resident)
 	if err := unix.Prlimit(pid, unix.RLIMIT_DATA, &unix.Rlimit{Cur: limit, Max: limit}, nil); err != nil {
 		return fmt.Errorf("limit the memory of process %d: %w", pid, err)
 	}

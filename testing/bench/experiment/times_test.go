@@ -62,27 +62,18 @@ func TestLossCounts(t *testing.T) {
 // TestCuts: two cuts of one pair are measured, and the traces of its agents are checked.
 func TestCuts(t *testing.T) {
 	lab.Long(t)
-	etcd, err := lab.Etcd(t.Context(), "3.7", os.Stderr)
-	if err != nil {
+	t.Setenv(Twok.env(), lab.Twok(t))
+	cfg := Config{Out: t.TempDir(), Versions: []string{"3.7"}, Cases: []string{"link"}, Runs: 2,
+		Log: t.Output()}
+	if err := Play(lab.Context(t), []Experiment{cuts()}, cfg); err != nil {
 		t.Fatal(err)
 	}
-	dir, err := os.MkdirTemp("", "twok-cuts-")
-	if err != nil {
-		t.Fatal(err)
-	}
-	cfg := lab.Config{Dir: dir, Etcd: etcd, Mode: lab.Supervise, Twok: lab.Twok(t), ClaimAfter: 3 * time.Second}
-	rounds := 0
-	if err := Cuts(lab.Context(t), cfg, lab.CutLink, 2, func(v map[string]float64, notes map[string]string) error {
-		rounds++
-		if v["first_write"] == 0 || v["whole"] == 0 || v["acked"] == 0 || v["lost"] != 0 || notes["survivor"] == "nobody claimed" {
-			t.Errorf("%v, %v", v, notes)
-		}
-		return nil
-	}); err != nil || rounds != 2 {
-		t.Fatalf("%d rounds, %v; data, logs and traces are in %s", rounds, err, dir)
-	}
-	if err := os.RemoveAll(dir); err != nil {
-		t.Error(err)
+	s, err := ReadSummary(cfg.Out)
+	c, _ := s.Cell("cuts", "link", "3.7")
+	v := c.Values
+	if err != nil || v["first_write"].NonZero != 2 || v["whole"].NonZero != 2 ||
+		v["acked"].NonZero != 2 || v["lost"].Sum != 0 || c.Notes["survivor"]["nobody claimed"] != 0 {
+		t.Errorf("%v:\n%s", err, tableCuts(s))
 	}
 }
 

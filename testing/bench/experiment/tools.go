@@ -79,6 +79,15 @@ func Prepare(ctx context.Context, es []Experiment, versions []string, log io.Wri
 			}
 		}
 	}
+	// Outside the namespaces, only a case that is played builds its store.
+	if slices.ContainsFunc(es, func(e Experiment) bool { return e.Stores }) &&
+		slices.ContainsFunc(es, func(e Experiment) bool { return e.Namespaces }) {
+		_, s3Err := lab.Versitygw(ctx, log)
+		_, etcdErr := lab.Etcd(ctx, lab.Minors[len(lab.Minors)-1], log)
+		if err := errors.Join(s3Err, etcdErr); err != nil {
+			return nil, err
+		}
+	}
 	dir, clean, err := lab.RunDir("twok-experiment-bin-")
 	if err != nil {
 		return nil, err

@@ -11,7 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -248,7 +247,7 @@ func (c *Cluster) arbiter(ctx context.Context, cfg *lab.Config) (err error) {
 		if c.kube, err = lab.StartKubernetes(ctx, dir, "", c.Options.Log); err != nil {
 			return err
 		}
-		if err := setenv(c.kube.Env); err != nil {
+		if err := lab.Setenv(c.kube.Env); err != nil {
 			return err
 		}
 		cfg.CutArbiter = false
@@ -260,21 +259,11 @@ func (c *Cluster) arbiter(ctx context.Context, cfg *lab.Config) (err error) {
 		return err
 	}
 	cfg.Arbiter, cfg.AgentEnv = c.store.URL, append(slices.Clone(cfg.AgentEnv), c.store.Env...)
-	if err := setenv(c.store.Env); err != nil {
+	if err := lab.Setenv(c.store.Env); err != nil {
 		return err
 	}
 	cfg.Register, err = stores.Open(c.store.URL, nil)
 	return err
-}
-
-func setenv(env []string) error {
-	for _, kv := range env {
-		name, value, _ := strings.Cut(kv, "=")
-		if err := os.Setenv(name, value); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // apiserver forwards the apiserver's port from each member site's loopback to the arbiter's site,

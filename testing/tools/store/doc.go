@@ -3,7 +3,6 @@
 // ends the store after it.
 //
 //	go run ./testing/tools/store s3 bin/twok demo
-//	go run ./testing/tools/store etcd go run ./testing/bench/figures --versions 3.7 --cuts link --rounds 20
 //
 // The status is the command's. The store's data are in a temporary directory,
 // which is removed if the command succeeded.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -38,7 +39,7 @@ func start() (status int, err error) {
 	fs.IntVar(&cfg.Total, "total", 5, "without --runs: what is missing to so many of each")
 	fs.DurationVar(&cfg.For, "for", 0, "begin no session after this `time`")
 	fs.BoolVar(&table, "table", false, "print the tables of all runs and play nothing")
-	fs.StringVar(&chart, "chart", "", "draw the downtimes of all runs into this SVG `file` and play nothing")
+	fs.StringVar(&chart, "chart", "", "also draw the downtimes of all runs into this SVG `file`")
 	fs.BoolVar(&list, "list", false, "list experiments and cases and play nothing")
 	if err := fs.Parse(os.Args[1:]); err != nil {
 		return 2, nil // the flag set has printed the error
@@ -56,10 +57,8 @@ func start() (status int, err error) {
 			fmt.Printf("%-16s %s: %s\n", e.Name, e.About, strings.Join(e.Cases, ", "))
 		}
 		return 0, nil
-	case chart != "":
-		return 0, draw(chart, cfg.Out)
 	case table:
-		return 0, tables(es, cfg.Out)
+		return 0, report(es, cfg.Out, chart)
 	}
 	cfg.Cases, cfg.Log = split(cases), os.Stderr
 	cfg.Versions = split(versions)
@@ -90,8 +89,8 @@ func start() (status int, err error) {
 	}
 	begin := time.Now()
 	err = experiment.Play(ctx, es, cfg)
-	fmt.Fprintf(os.Stderr, "%.0f s; the tables: --table --out %s\n", time.Since(begin).Seconds(), cfg.Out)
-	return 0, err
+	fmt.Fprintf(os.Stderr, "%.0f s; the runs and logs are in %s\n", time.Since(begin).Seconds(), cfg.Out)
+	return 0, errors.Join(err, report(es, cfg.Out, chart))
 }
 
 func split(list string) (out []string) {
@@ -108,7 +107,7 @@ func subset(some, all []string) bool {
 	return len(some) > 0 && !slices.ContainsFunc(some, func(s string) bool { return !slices.Contains(all, s) })
 }
 
-func tables(es []experiment.Experiment, out string) error {
+func report(es []experiment.Experiment, out, chart string) error {
 	s, err := experiment.ReadSummary(out)
 	if err != nil {
 		return err
@@ -121,17 +120,12 @@ func tables(es []experiment.Experiment, out string) error {
 			fmt.Printf("<!-- %s -->\n\n%s\n", e.Name, e.Table(s))
 		}
 	}
-	return nil
-}
-
-func draw(file, out string) error {
-	s, err := experiment.ReadSummary(out)
-	if err != nil {
-		return err
+	if chart == "" {
+		return nil
 	}
 	svg, err := experiment.DowntimeChart(s)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(file, []byte(svg), 0o644)
+	return os.WriteFile(chart, []byte(svg), 0o644)
 }
