@@ -20,7 +20,7 @@ import (
 func sh(t *testing.T, commands string, env ...string) string {
 	t.Helper()
 	if os.Getenv("TWOK_DIST") == "" {
-		t.Skip("make test-packages runs this")
+		t.Skip("make check STEP=test-packages runs this")
 	}
 	root, err := lab.Root()
 	if err != nil {

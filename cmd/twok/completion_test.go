@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// The scripts run in real shells in testing/e2e/install.
+// The scripts run in real shells in testing/e2e/machines.
 func TestCompletions(t *testing.T) {
 	for line, want := range map[string][]string{
 		"dr":                    {"drain"},

@@ -26,7 +26,7 @@ import (
 )
 
 // fakeAPI serves a world over HTTPS, and is the server of its machine a too. The tests in
-// testing/e2e/endpoints use real apiservers.
+// testing/e2e/sites use real apiservers.
 type fakeAPI struct {
 	sync.Mutex
 	*world

@@ -8,7 +8,7 @@ import (
 	"twok/internal/pair/agent"
 )
 
-// The commands themselves run under a real systemd in testing/e2e/install.
+// The commands themselves run under a real systemd in testing/e2e/machines.
 
 // Each service has a shipped unit that runs its command and reads no other settings than its own.
 func TestShippedUnits(t *testing.T) {

@@ -4,7 +4,7 @@
 //
 //	go test -short ./testing/e2e           the whole story, once for each kind of cut
 //	go test ./testing/e2e                  every test, each on one etcd release
-//	make test-stories                      on every release, and a kill at every named step
+//	make check STEP=test-stories           on every release, and a kill at every named step
 //	TWOK_E2E_TRACES=DIR go test ./testing/e2e
 //	                                       keeps the agents' traces
 //

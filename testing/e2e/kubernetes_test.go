@@ -18,7 +18,7 @@ import (
 func wanted(t *testing.T) {
 	t.Helper()
 	if os.Getenv("TWOK_KUBERNETES") == "" {
-		t.Skip("needs a real apiserver: make test-kubernetes")
+		t.Skip("needs a real apiserver: make check STEP=test-kubernetes-full")
 	}
 }
 

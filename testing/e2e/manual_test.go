@@ -33,7 +33,7 @@ func newReader(p *pair, pages ...string) *reader {
 		text, err := os.ReadFile(filepath.Join("../../docs", page))
 		p.Must(err)
 		for _, m := range regexp.MustCompile("(?ms)^ *```sh\n(.*?)^ *```$").FindAllSubmatch(text, -1) {
-			// testing/kubernetes/kubeadm and testing/e2e/install run the blocks that need a machine.
+			// testing/kubernetes/kubeadm and testing/e2e/machines run the blocks that need a machine.
 			if !regexp.MustCompile(`kubectl|journalctl|twok service`).Match(m[1]) {
 				r.blocks = append(r.blocks, string(m[1]))
 			}

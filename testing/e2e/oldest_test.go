@@ -11,11 +11,11 @@ import (
 	"twok/testing/lab"
 )
 
-// oldest leaves a test to make test-oldest, which builds the old releases first.
+// oldest leaves a test to make check STEP=test-oldest, which builds the old releases first.
 func oldest(t *testing.T) {
 	t.Helper()
 	if os.Getenv("TWOK_OLDEST") == "" {
-		t.Skip("make test-oldest runs this")
+		t.Skip("make check STEP=test-oldest runs this")
 	}
 }
 

@@ -84,9 +84,7 @@ func TestKubernetesInCluster(t *testing.T) {
 	must(b.k.Apply(ctx, string(shipped)))
 	token, err := b.k.ServiceAccountToken(ctx, "pair")
 	must(err)
-	ca, err := b.k.CA()
-	must(err)
-	b.pod = newPod(t, token, ca)
+	b.pod = newPod(t, token, b.k.CA())
 	b.expire = func() error {
 		_, err := b.k.Request(ctx, "DELETE", "/api/v1/namespaces/twok/serviceaccounts/pair", "")
 		return err
@@ -96,7 +94,7 @@ func TestKubernetesInCluster(t *testing.T) {
 			return err
 		}
 		token, err := b.k.ServiceAccountToken(ctx, "pair")
-		return errors.Join(err, b.pod.put(token, ca))
+		return errors.Join(err, b.pod.put(token, b.k.CA()))
 	}
 	onStore(t, b, "3.7")
 }

@@ -130,7 +130,7 @@ func TestKubernetesTakesManifests(t *testing.T) {
 			continue // TestKubernetesLeaderPods
 		}
 		if filepath.Base(dir) == "endpoints" {
-			continue // it names its own namespaces; testing/e2e/endpoints applies it
+			continue // it names its own namespaces; testing/e2e/sites applies it
 		}
 		b, err := os.ReadFile(file)
 		if err != nil {

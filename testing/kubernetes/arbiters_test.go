@@ -1,8 +1,6 @@
 package kubernetes
 
 import (
-	"encoding/base64"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -92,16 +90,5 @@ func TestKubernetesShippedArbiter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ca, err := k.CA()
-	if err != nil {
-		t.Fatal(err)
-	}
-	reached(t, "arbiter-configmap", map[string]string{"kubeconfig": fmt.Sprintf(`
-apiVersion: v1
-kind: Config
-current-context: arbiter
-contexts: [{name: arbiter, context: {cluster: arbiter, user: pair}}]
-clusters: [{name: arbiter, cluster: {server: "https://%s", certificate-authority-data: %s}}]
-users: [{name: pair, user: {token: %s}}]
-`, k.Addr(), base64.StdEncoding.EncodeToString(ca), token)})
+	reached(t, "arbiter-configmap", map[string]string{"kubeconfig": k.Kubeconfig(k.Addr(), token)})
 }

@@ -32,11 +32,11 @@ type Kubernetes struct {
 	base string
 }
 
-// WantKubernetes leaves a test to make test-kubernetes, because it needs programs of Kubernetes.
+// WantKubernetes leaves a test to make check STEP=test-kubernetes-full, because it needs programs of Kubernetes.
 func WantKubernetes(t testing.TB) {
 	t.Helper()
 	if os.Getenv("TWOK_KUBERNETES") == "" {
-		t.Skip("needs a real apiserver: make test-kubernetes")
+		t.Skip("needs a real apiserver: make check STEP=test-kubernetes-full")
 	}
 }
 
@@ -51,10 +51,6 @@ func StartKubernetes(ctx context.Context, dir, etcd string, log io.Writer, flags
 		return fail(err)
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fail(err)
-	}
-	bin, err := KubeAPIServer(ctx, log)
-	if err != nil {
 		return fail(err)
 	}
 	ports, err := Ports(1)
@@ -72,13 +68,8 @@ func StartKubernetes(ctx context.Context, dir, etcd string, log io.Writer, flags
 	}
 	for name, text := range map[string]string{
 		"token": k.Token, "tokens.csv": k.Token + ",admin,1,system:masters\n",
-		"kubeconfig": fmt.Sprintf(`apiVersion: v1
-kind: Config
-current-context: lab
-contexts: [{name: lab, context: {cluster: lab, user: admin}}]
-clusters: [{name: lab, cluster: {server: "%s", certificate-authority: %q}}]
-users: [{name: admin, user: {tokenFile: %q}}]
-`, k.base, in("server.crt"), k.TokenFile),
+		"kubeconfig": Kubeconfig(fmt.Sprintf("server: %q, certificate-authority: %q", k.base, in("server.crt")),
+			fmt.Sprintf("tokenFile: %q", k.TokenFile)),
 	} {
 		if err := os.WriteFile(in(name), []byte(text), 0o600); err != nil {
 			return fail(err)
@@ -90,13 +81,15 @@ users: [{name: admin, user: {tokenFile: %q}}]
 		}
 		etcd = "http://" + k.Etcd.Addr
 	}
-	k.server = server{what: "the apiserver", site: "kube-apiserver", Log: in("apiserver.log"), readyURL: k.base + "/readyz", needsOK: true, argv: append([]string{
-		bin, "--etcd-servers", etcd, "--bind-address", "127.0.0.1", "--secure-port", fmt.Sprint(ports[0]), "--advertise-address", "127.0.0.1",
-		"--endpoint-reconciler-type", "none", "--tls-cert-file", in("server.crt"), "--tls-private-key-file", in("server.key"), "--cert-dir", dir,
-		"--authorization-mode", "Node,RBAC", "--token-auth-file", in("tokens.csv"), "--service-cluster-ip-range", "10.0.0.0/24",
-		"--service-account-issuer", "https://kubernetes.invalid", "--service-account-key-file", in("server.crt"), "--service-account-signing-key-file", in("server.key"),
-	}, flags...)}
-	err = k.launch(ctx, nil)
+	k.server = server{what: "the apiserver", site: "kube-apiserver", Log: in("apiserver.log"),
+		readyURL: k.base + "/readyz", needsOK: true}
+	k.argv, err = APIServer{Etcd: etcd, Address: "127.0.0.1", Cert: in("server"), Signer: in("server"),
+		Flags: append([]string{"--bind-address", "127.0.0.1", "--secure-port", fmt.Sprint(ports[0]),
+			"--endpoint-reconciler-type", "none", "--cert-dir", dir, "--token-auth-file", in("tokens.csv"),
+		}, flags...)}.Command(ctx, log)
+	if err == nil {
+		err = k.launch(ctx, nil)
+	}
 	if err == nil {
 		// It is there already if the etcd was used before.
 		var code int

@@ -2,6 +2,7 @@ package lab
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -103,7 +104,13 @@ func (k *Kubernetes) ServiceAccountToken(ctx context.Context, account string) (s
 }
 
 // CA returns the CA of the apiserver's certificate, in PEM.
-func (k *Kubernetes) CA() ([]byte, error) {
+func (k *Kubernetes) CA() []byte {
 	cert, _ := k.Cert.PEM()
-	return cert, nil
+	return cert
+}
+
+// Kubeconfig is that of the owner of a token, who reaches the apiserver at addr. It names no file.
+func (k *Kubernetes) Kubeconfig(addr, token string) string {
+	return Kubeconfig(fmt.Sprintf(`server: "https://%s", tls-server-name: 127.0.0.1, certificate-authority-data: %s`,
+		addr, base64.StdEncoding.EncodeToString(k.CA())), "token: "+token)
 }

@@ -19,3 +19,9 @@ func RunParallel(m *testing.M, n int) int {
 	}
 	return m.Run()
 }
+
+// IsBenchmarking says whether -bench was given. It is for a TestMain.
+func IsBenchmarking() bool {
+	flag.Parse()
+	return flag.Lookup("test.bench").Value.String() != ""
+}

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -16,7 +17,7 @@ import (
 // cleanUpTime is how long an interrupted step may take to remove its servers and namespaces.
 const cleanUpTime = 30 * time.Second
 
-// attempt makes the step's target, with its output on out and in a new log in dir.
+// attempt runs the step, with its output on out and in a new log in dir.
 func (s Step) attempt(ctx context.Context, checkout, dir string, out io.Writer) (result, error) {
 	r := result{Step: s.Name(), Began: time.Now().UTC()}
 	r.Log = filepath.Join(dir, r.Began.Format("20060102T150405.000")+".log")
@@ -42,8 +43,13 @@ func (s Step) attempt(ctx context.Context, checkout, dir string, out io.Writer) 
 }
 
 func (s Step) command(ctx context.Context, checkout string, out io.Writer) *exec.Cmd {
-	argv := append([]string{"make"}, s.makeArguments()...)
-	if s.Idle {
+	callOfMake, commands := s.script("--always-make")
+	if callOfMake != "" && commands != nil { // another step may build the same files
+		callOfMake = "mkdir -p bin; flock -o bin/steps.lock " + callOfMake
+	}
+	script := strings.Join(append([]string{callOfMake}, commands...), "\n")
+	argv := []string{"bash", "-euo", "pipefail", "-c", script}
+	if s.Load == Idle {
 		argv = append([]string{"chrt", "--idle", "0"}, argv...)
 	}
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
@@ -51,7 +57,7 @@ func (s Step) command(ctx context.Context, checkout string, out io.Writer) *exec
 	cmd.Env = append(cmd.Environ(), makeVariables(), "TWOK_GATE=1") // see lab.Missing
 	cmd.Stdout = out
 	cmd.Stderr = out
-	// make passes a signal on to its shell only, so the whole group gets it.
+	// bash passes no signal on, so the whole group gets it.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
 	cmd.WaitDelay = cleanUpTime

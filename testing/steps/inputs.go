@@ -30,7 +30,7 @@ const (
 )
 
 // runsReadme is the package whose tests run the commands of README.md.
-const runsReadme = "testing/e2e/install"
+const runsReadme = "testing/e2e/machines"
 
 var (
 	forContributors = regexp.MustCompile(`^(\.github/|\.ci/|testing/steps/|Makefile$|` +

@@ -7,19 +7,47 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 )
 
-// Recipe returns the commands that make would run for the step in this checkout, one on each line.
-func (s Step) Recipe(ctx context.Context, checkout string) (string, error) {
-	text, err := output(ctx, checkout, "make", append(s.makeArguments(), "--dry-run")...)
-	return strings.ReplaceAll(text, "\\\n", " "), err
+// script returns the step's call of make with these options, which may be empty, and its commands.
+func (s Step) script(options string) (callOfMake string, commands []string) {
+	fill := strings.NewReplacer("{part}", s.part).Replace
+	switch {
+	case s.Make != "":
+		callOfMake = "make --no-print-directory " + options + " " + fill(s.Make)
+	case s.Run == nil:
+		callOfMake = "make --no-print-directory " + options + " " + s.Target
+	}
+	for _, command := range s.Run {
+		if strings.Contains(command, "go test ") {
+			command += " " + s.flags
+		}
+		commands = append(commands, fill(command))
+	}
+	return callOfMake, commands
 }
 
-var packageWord = regexp.MustCompile(`\s\./(\S+)`)
+// Recipe returns the commands that the step would run in this checkout, one on each line.
+func (s Step) Recipe(ctx context.Context, checkout string) (string, error) {
+	callOfMake, commands := s.script("--always-make --dry-run")
+	text, err := output(ctx, checkout, "bash", "-c", callOfMake)
+	text = strings.ReplaceAll(text, "\\\n", " ")
+	return strings.Join(append([]string{text}, commands...), "\n"), err
+}
+
+var (
+	packageWord = regexp.MustCompile(`\s\./(\S+)`)
+	exceptions  = regexp.MustCompile(` -except (\S+)`) // a flag of maketest
+)
 
 // NamesPackage says whether commands name the package in this directory, or a pattern with it.
 func NamesPackage(commands, dir string) bool {
+	m := exceptions.FindStringSubmatch(commands)
+	if m != nil && slices.Contains(strings.Split(m[1], ","), dir) {
+		return false
+	}
 	for _, m := range packageWord.FindAllStringSubmatch(commands, -1) {
 		parent, isPattern := strings.CutSuffix(m[1], "...")
 		if isPattern && strings.HasPrefix(dir+"/", parent) || strings.TrimSuffix(m[1], "/") == dir {

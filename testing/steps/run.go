@@ -46,21 +46,46 @@ func (r Runner) Run(ctx context.Context, title string, steps []Step) error {
 		}
 	}
 	results := make([]result, len(steps))
-	lane := func(idle bool, out io.Writer) {
-		for i, s := range steps {
-			if s.Idle == idle {
-				results[i] = r.take(ctx, s, out)
-			}
-		}
-	}
 	var idleOutput bytes.Buffer
 	var idle sync.WaitGroup
-	idle.Go(func() { lane(true, &idleOutput) })
-	lane(false, r.Out)
+	idle.Go(func() {
+		for i, s := range steps {
+			if s.Load == Idle && len(steps) > 1 {
+				results[i] = r.take(ctx, s, &idleOutput)
+			}
+		}
+	})
+	r.takeOthers(ctx, steps, results)
 	idle.Wait()
 	fmt.Fprintf(r.Out, "%s== %s at %s: %v; the logs are in %s\n",
 		&idleOutput, title, commit, time.Since(began).Round(time.Second), r.Store)
 	return summarize(r.Out, results)
+}
+
+// takeOthers starts the steps that do not run in the background, in their order. A light one's output
+// is printed at its end, because another one may run beside it.
+func (r Runner) takeOthers(ctx context.Context, steps []Step, results []result) {
+	var light sync.WaitGroup
+	var printing sync.Mutex
+	places := make(chan struct{}, 2)
+	for i, s := range steps {
+		switch {
+		case s.Load == Heavy || len(steps) == 1:
+			light.Wait()
+			results[i] = r.take(ctx, s, r.Out)
+		case s.Load == Light:
+			places <- struct{}{}
+			light.Go(func() {
+				defer func() { <-places }()
+				var out bytes.Buffer
+				results[i] = r.take(ctx, s, &out)
+				printing.Lock()
+				defer printing.Unlock()
+				fmt.Fprint(r.Out, &out)
+			})
+		}
+	}
+	light.Wait()
 }
 
 // take gets a step's result, and prints it.

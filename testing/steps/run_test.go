@@ -36,7 +36,7 @@ func newProject(t *testing.T) *project {
 	p := &project{T: t, onWrite: func(string) {}}
 	p.Runner = Runner{Checkout: t.TempDir(), Store: t.TempDir(), Reuse: true, Out: p}
 	p.write("Makefile", makefile)
-	p.write(".gitignore", "ignored\n")
+	p.write(".gitignore", "ignored\nbin\n")
 	_, err := output(t.Context(), p.Checkout, "sh", "-c", "git init && git add . && "+
 		"git -c user.name=test -c user.email= -c commit.gpgsign=false commit -m first")
 	p.must(err)
@@ -84,7 +84,7 @@ func (p *project) says(pattern string) {
 
 func TestOnlyChangedInputsRunAStepAgain(t *testing.T) {
 	p := newProject(t)
-	steps := []Step{{Target: "a", Reads: Product}, {Target: "b", Idle: true}}
+	steps := []Step{{Target: "a", Reads: Product}, {Target: "b", Load: Idle}}
 	p.expect(t.Context(), steps, "a b", nil)
 	p.expect(t.Context(), steps, "", nil)
 	p.says(`ok +a .* reused from .* at [0-9a-f]{7} on kernel \d\S+\n.*\n0 ran, 2 reused`)
@@ -143,7 +143,7 @@ func TestModelsReadWhatTheyImport(t *testing.T) {
 
 func TestInterruptedRunContinues(t *testing.T) {
 	p := newProject(t)
-	steps := Select(nil, Gate, []string{"a", "waits", "b"})
+	steps := Select(nil, Gate, []string{"a", "waits", "b"}, "")
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
 	p.onWrite = func(text string) {
@@ -160,7 +160,7 @@ func TestInterruptedRunContinues(t *testing.T) {
 
 func TestFailureIsKept(t *testing.T) {
 	p := newProject(t)
-	steps := Select(nil, Gate, []string{"flaky", "a"})
+	steps := Select(nil, Gate, []string{"flaky", "a"}, "")
 	p.expect(t.Context(), steps, "flaky a", ErrNotPassed)
 	log := regexp.MustCompile(`see (\S+)`).FindStringSubmatch(p.text.String())[1]
 	p.write("ignored", "")
@@ -180,7 +180,7 @@ func TestFailureIsKept(t *testing.T) {
 func TestAnotherMachineResumes(t *testing.T) {
 	p := newProject(t)
 	p.Verdicts = filepath.Join(t.TempDir(), "verdicts.json")
-	steps := Select(nil, Gate, []string{"flaky", "a"})
+	steps := Select(nil, Gate, []string{"flaky", "a"}, "")
 	p.expect(t.Context(), steps, "flaky a", ErrNotPassed)
 	p.write("ignored", "")
 	p.Store = t.TempDir()
@@ -203,7 +203,7 @@ func TestAnotherMachineResumes(t *testing.T) {
 func TestVerdictNamesTheKernelThatItRanOn(t *testing.T) {
 	p := newProject(t)
 	p.Verdicts = filepath.Join(t.TempDir(), "verdicts.json")
-	steps := Select(nil, Gate, []string{"a"})
+	steps := Select(nil, Gate, []string{"a"}, "")
 	programs := t.TempDir()
 	t.Setenv("PATH", programs+":"+os.Getenv("PATH"))
 	boot := func(kernel string) {
@@ -224,7 +224,7 @@ func TestWhatIsNoFileForVerdicts(t *testing.T) {
 		filepath.Join(p.Checkout, "verdicts.json"):        "name a file outside it",
 	} {
 		p.Verdicts = file
-		err := p.Runner.Run(t.Context(), "", Select(nil, Gate, []string{"a"}))
+		err := p.Runner.Run(t.Context(), "", Select(nil, Gate, []string{"a"}, ""))
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", file, err, want)
 		}
@@ -249,10 +249,10 @@ func TestWhatIsNoPass(t *testing.T) {
 func TestTiersAndParts(t *testing.T) {
 	p := newProject(t)
 	list := []Step{{Target: "flaky", Tier: Gate}, {Target: "a", Tier: Nightly},
-		{Target: "b", Tier: CheckAll, PartSetting: "PART=%s", Parts: []string{"1", "2"}}}
-	p.expect(t.Context(), Select(list, CheckAll, []string{"b/2"}), "b2", nil)
-	p.expect(t.Context(), Select(list, CheckAll, nil), "a b1", nil)
-	err := p.Runner.Run(t.Context(), "", Select(list, Gate, []string{"typo"}))
+		{Target: "b", Tier: CheckAll, Make: "b PART={part}", Parts: []string{"1", "2"}}}
+	p.expect(t.Context(), Select(list, CheckAll, []string{"b/2"}, ""), "b2", nil)
+	p.expect(t.Context(), Select(list, CheckAll, nil, ""), "a b1", nil)
+	err := p.Runner.Run(t.Context(), "", Select(list, Gate, []string{"typo"}, ""))
 	if err == nil || !strings.Contains(err.Error(), "make steps lists") {
 		t.Errorf("an unknown step: %v", err)
 	}
@@ -261,5 +261,28 @@ func TestTiersAndParts(t *testing.T) {
 func TestOptionsOfMakeHideNoFailure(t *testing.T) {
 	p := newProject(t)
 	t.Setenv("MAKEFLAGS", "i -- PART=7")
-	p.expect(t.Context(), Select(nil, Gate, []string{"flaky", "a"}), "flaky a7", ErrNotPassed)
+	p.expect(t.Context(), Select(nil, Gate, []string{"flaky", "a"}, ""), "flaky a7", ErrNotPassed)
+}
+
+// Each light step ends only when the other one has begun, and the heavy one needs both to have ended.
+func TestLightStepsRunSideBySide(t *testing.T) {
+	p := newProject(t)
+	t.Setenv("MARKS", t.TempDir())
+	light := func(own, other string) Step {
+		return Step{Target: own, Load: Light, Run: []string{"cd $MARKS; touch " + own,
+			"timeout 60 sh -c 'until test -e " + other + "; do sleep 0.01; done'",
+			"sleep 0.3; touch ended-" + own}}
+	}
+	heavy := Step{Target: "z", Run: []string{"ls $MARKS/ended-{x,y}", "echo output of z"}}
+	p.expect(t.Context(), []Step{light("x", "y"), light("y", "x"), heavy}, "z", nil)
+}
+
+func TestCommandsOfAStep(t *testing.T) {
+	p := newProject(t)
+	list := []Step{{Target: "x", Make: "a", Run: []string{": go test ./x; echo output of x"}},
+		{Target: "y", Run: []string{"false | cat", "echo output of y"}}}
+	p.expect(t.Context(), Select(list, Gate, []string{"x", "y"}, ""), "a x", ErrNotPassed)
+	p.expect(t.Context(), Select(list, Gate, []string{"x"}, "-run Some"), "a x", nil)
+	p.says("output of x -run Some")
+	p.expect(t.Context(), Select(list, Gate, []string{"x"}, ""), "", nil)
 }

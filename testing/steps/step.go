@@ -1,7 +1,6 @@
 package steps
 
 import (
-	"fmt"
 	"slices"
 )
 
@@ -20,21 +19,38 @@ func (t Tier) includes(other Tier) bool {
 	return t == other || t == Gate && other == Test || t == CheckAll && other == Nightly
 }
 
+// Load says how much of the machine a step needs.
+type Load int
+
+// The loads.
+const (
+	// Heavy is for a step that has the machine to itself, because etcd misses its timeouts on a
+	// saturated one.
+	Heavy Load = iota
+	// Light is for a step that mostly waits for its servers. Two of them run at a time.
+	Light
+	// Idle is for a step that only computes. It runs beside all others, whenever a processor has
+	// nothing else to do.
+	Idle
+)
+
 // Step is one row of the list.
 type Step struct {
 	Target string
 	Tier   Tier
 	Needs  []Need
 	Reads  Scope
-	// Idle is for a step that only computes. It runs beside the others, which mostly wait for their
-	// servers, whenever a processor has nothing else to do.
-	Idle bool
-	// Parts divide a target that takes hours, so that an interruption costs only one of them.
-	// PartSetting is the argument of make that selects a part, with %s for its name.
-	Parts       []string
-	PartSetting string
+	Load   Load
+	// Make has the arguments of make, and Run the commands of bash that follow it. A step with
+	// neither is the target of its name.
+	Make string
+	Run  []string
+	// Parts divide a step that takes hours, so that an interruption costs only one of them. Each
+	// takes the place of {part} in Make and Run.
+	Parts []string
 
-	part string
+	part  string
+	flags string // for each go test of Run
 }
 
 // Name is the target, followed by the part if there is one.
@@ -43,14 +59,6 @@ func (s Step) Name() string {
 		return s.Target
 	}
 	return s.Target + "/" + s.part
-}
-
-func (s Step) makeArguments() []string {
-	args := []string{"--no-print-directory", "--always-make", s.Target}
-	if s.part != "" {
-		args = append(args, fmt.Sprintf(s.PartSetting, s.part))
-	}
-	return args
 }
 
 // Divide returns the steps with one for each part.
@@ -68,9 +76,12 @@ func Divide(list []Step) (all []Step) {
 }
 
 // Select returns the named steps of any tier, or without names those of this tier. A name that is
-// not in the list is taken for another target of make.
-func Select(list []Step, tier Tier, names []string) (selected []Step) {
+// not in the list is taken for another target of make. Each go test of the steps gets flags.
+func Select(list []Step, tier Tier, names []string, flags string) (selected []Step) {
 	all := Divide(list)
+	for i := range all {
+		all[i].flags = flags
+	}
 	if len(names) == 0 {
 		return slices.DeleteFunc(all, func(s Step) bool { return !tier.includes(s.Tier) })
 	}

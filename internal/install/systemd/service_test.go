@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// All of this package runs under a real systemd in testing/e2e/install.
+// All of this package runs under a real systemd in testing/e2e/machines.
 
 func must[T any](v T, err error) func(*testing.T) T {
 	return func(t *testing.T) T {

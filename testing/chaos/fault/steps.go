@@ -38,13 +38,13 @@ const (
 // testedElsewhere are the failpoints that have no scenario, with the reason.
 var testedElsewhere = map[string]string{
 	"agent/undo/":        "only an etcd that does not start leads there: TestGivenBack of testing/e2e",
-	"agent/update-urls/": "one request to etcd, and no state of the agent's: TestRoutine of testing/e2e/install",
+	"agent/update-urls/": "one request to etcd, and no state of the agent's: TestRoutine of testing/e2e/machines",
 	"agent/swap/":        "a note, which the next agent writes again if the record lacks it",
 	"agent/swap-create/": "only a new pair gets there: TestKilledAtBirth of testing/e2e",
 	"agent/repair-raft/": "one file is replaced atomically: TestKilledInRepair of testing/e2e",
 	"agent/halt/":        "a signal to an etcd that has handed over, and no state of the agent's",
 	"agent/evict/":       "a signal to a stray etcd, which the next agent looks for again",
-	"leader/":            "twok leader is not for a pair: TestInterruptedMove of testing/e2e/leader",
+	"leader/":            "twok leader is not for a pair: TestLeaderInterruptedMove of testing/e2e/sites",
 	"wal/undo/":          "TestUndo of walsurgery",
 	"wal/segment/":       "a forced claim where directories cannot be exchanged: TestForcedInPlaceKilled of testing/e2e",
 	"bump/":              "the database of a forced claim: TestForcedKilled of testing/e2e",

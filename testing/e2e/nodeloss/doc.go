@@ -1,9 +1,9 @@
 // Package nodeloss tests the loop of internal/nodeloss, with its own role, against a real
 // apiserver, controller manager and scheduler. It needs no root:
 //
-//	make test-nodeloss       # the scenarios, side by side on one control plane
-//	make mutants-nodeloss    # each planted fault is noticed by the scenario that it names
-//	make bench-nodeloss      # the controller's heap with 5,000 pods
+//	make check STEP=test-nodeloss      # the scenarios, side by side on one control plane
+//	make check STEP=mutants-nodeloss   # the scenario that a planted fault names notices it
+//	make bench BENCH=Heap              # the controller's heap with 5,000 pods
 //
 // The tests play the kubelets and the state of etcd. No node controller runs, because it acts by
 // the clock. Each scenario has its own Nodes and namespace, and a proxy that shows its watchers

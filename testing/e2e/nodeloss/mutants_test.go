@@ -88,7 +88,7 @@ func buildMutants(t *testing.T) (program string) {
 func TestMutants(t *testing.T) {
 	lab.WantKubernetes(t)
 	if !*plantFaults {
-		t.Skip("make mutants-nodeloss runs this")
+		t.Skip("make check STEP=mutants-nodeloss runs this")
 	}
 	program := buildMutants(t)
 	for _, m := range mutants {

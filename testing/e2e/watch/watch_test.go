@@ -11,6 +11,7 @@ import (
 	"twok/internal/kube"
 	"twok/internal/nodeloss"
 	"twok/testing/lab"
+	"twok/testing/lab/network"
 )
 
 // aRound is longer than the pause between two rounds of the controller, and of the steering.
@@ -19,6 +20,10 @@ const aRound = 6 * time.Second
 // TestWatch cuts the same node off twice. The second loss is the control for the first, because
 // only the mode differs.
 func TestWatch(t *testing.T) {
+	lab.WantKubernetes(t)
+	if !network.Alone(t) { // the other tests make this process a node
+		return
+	}
 	c := newCluster(t)
 	c.deploy()
 	c.a.restart("off")

@@ -75,7 +75,7 @@ func newPair(t testing.TB, version string, v6, zoned bool) *cluster {
 
 // newMachines has a and b before kubeadm, and the third place.
 func newMachines(t testing.TB, version string, v6, zoned bool) *cluster {
-	fleet.Want(t, "test-kubeadm")
+	fleet.Want(t)
 	c := &cluster{TB: t, v6: v6, zoned: zoned, volume: t.TempDir(), began: time.Now(),
 		kubeconfig: "/etc/kubernetes/admin.conf"}
 	cities, err := network.ProfileNamed("cities")

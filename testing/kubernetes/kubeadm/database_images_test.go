@@ -15,7 +15,7 @@ import (
 	"twok/testing/lab"
 )
 
-// withDatabase is set by make bench-database. The operator takes minutes to build.
+// withDatabase is set by make check STEP=bench-database. The operator takes minutes to build.
 var withDatabase = os.Getenv("TWOK_DATABASE") != ""
 
 const operatorImage = "localhost/cloudnative-pg:1"

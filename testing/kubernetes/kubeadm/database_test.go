@@ -51,7 +51,7 @@ func (c *databaseCluster) shutDownSite() {
 // two primaries, or if the preferred primary's site loses a partition.
 func BenchmarkDatabase(b *testing.B) {
 	if !withDatabase {
-		b.Skip("make bench-database runs this")
+		b.Skip("make check STEP=bench-database runs this")
 	}
 	selected, err := regexp.Compile(*plays)
 	if err != nil {

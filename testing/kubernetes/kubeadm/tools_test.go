@@ -55,6 +55,11 @@ func buildShared(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	unlock, err := lab.Lock(ctx, dir+".lock", func() {}) // two parts of the step run at a time
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	nft, err := withLibraries(ctx, "nft")
 	if err != nil {
 		return err

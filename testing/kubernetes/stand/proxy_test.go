@@ -3,7 +3,6 @@ package stand
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -24,7 +23,7 @@ import (
 // Node stays Ready while the apiserver beside it has no quorum. The pods are the shipped ones.
 func TestKubeletBehindProxy(t *testing.T) {
 	if os.Getenv("TWOK_KUBERNETES") != "proxy" {
-		t.Skip("needs a real kubelet: make test-proxy-full")
+		t.Skip("needs a real kubelet: make check STEP=test-proxy-full")
 	}
 	s, ctx := &Stand{}, t.Context()
 	must := (&pair{TB: t}).must
@@ -54,14 +53,8 @@ func TestKubeletBehindProxy(t *testing.T) {
 		must(os.Rename(aside, file))
 		return file
 	}
-	kubeconfig := func(server, identity string) string {
-		return fmt.Sprintf(`{apiVersion: v1, kind: Config, current-context: x,
-  contexts: [{name: x, context: {cluster: x, user: x}}],
-  clusters: [{name: x, cluster: {server: "https://%s", tls-server-name: kubernetes, certificate-authority: %q}}],
-  users: [{name: x, user: {client-certificate: %[3]q, client-key: %[3]q}}]}`, server, k.CA, identity)
-	}
 	identity := k.Identity("system:node:b", "system:nodes")
-	write("kubeconfig", "---\n"+kubeconfig("127.0.0.1:7445", identity))
+	write("kubeconfig", "---\n"+k.Kubeconfig("127.0.0.1:7445", identity))
 	write("etc/kubernetes/pki/ca.crt", read(k.CA))
 	write("upper/var/lib/kubelet/pki/kubelet-client-current.pem", read(identity))
 	must(writeNodeFiles(node, "b", c.Host("b"), "10.78.2.0/24"))
@@ -102,7 +95,7 @@ func TestKubeletBehindProxy(t *testing.T) {
 	k.Start("c", "a", "b")
 	controller, err := c.Run("c", "controllers", nil, "kube-controller-manager", "--leader-elect=false",
 		"--controllers=node-lifecycle-controller", "--node-monitor-grace-period", grace.String(), "--kubeconfig",
-		write("admin.conf", "---\n"+kubeconfig(k.Addr("c"), k.Identity("admin", "system:masters"))))
+		write("admin.conf", "---\n"+k.Kubeconfig(k.Addr("c"), k.Identity("admin", "system:masters"))))
 	must(err)
 	p.Until("it has discovered all", func(st proxy.Status) bool { return st.Ready && len(st.Servers) == 3 })
 	other.Uses(k.Addr("b"))

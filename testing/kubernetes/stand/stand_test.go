@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -139,16 +138,7 @@ func (p *pair) store(kind string) (secret []string) {
 		p.must(err)
 		_, port, err := net.SplitHostPort(p.Addr())
 		p.must(err)
-		ca, err := p.CA()
-		p.must(err)
-		p.must(os.WriteFile(in("kubeconfig"), fmt.Appendf(nil, `
-apiVersion: v1
-kind: Config
-current-context: arbiter
-contexts: [{name: arbiter, context: {cluster: arbiter, user: pair}}]
-clusters: [{name: arbiter, cluster: {server: "https://%s:%s", certificate-authority-data: %s}}]
-users: [{name: pair, user: {token: %s}}]
-`, host, port, base64.StdEncoding.EncodeToString(ca), token), 0o600))
+		p.must(os.WriteFile(in("kubeconfig"), []byte(p.Kubeconfig(host+":"+port, token)), 0o600))
 		p.Setenv("KUBECONFIG", in("kubeconfig"))
 		p.url = p.URL
 		return []string{"--from-file=" + in("kubeconfig")}
@@ -573,7 +563,7 @@ func (p *pair) evict(pod string) bool {
 	return code == http.StatusCreated
 }
 
-// losses are what `make test-kubernetes` plays.
+// losses are what `make check STEP=test-kubernetes-full` plays.
 func losses(p *pair) {
 	p.loss("link cut", p.cut, p.heal)
 	p.armed()
@@ -719,7 +709,7 @@ func TestKubernetesStand(t *testing.T) {
 			remove()
 		})
 	}
-	if os.Getenv("TWOK_KUBERNETES") == "failover" { // make test-pods
+	if os.Getenv("TWOK_KUBERNETES") == "failover" { // make check STEP=test-pods
 		play("failover", "http", "wrapped", func(p *pair) { p.loss("link cut", p.cut, p.heal) })
 		return
 	}

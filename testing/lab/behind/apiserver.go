@@ -20,8 +20,8 @@ import (
 
 // ControlPlane is a kube-apiserver at each member's site, on that member alone, as kubeadm has it.
 type ControlPlane struct {
-	// CA is the file of the authority that signs servers and clients, Key that of its key.
-	CA, Key string
+	// CA is the file of the authority that signs servers and clients.
+	CA string
 	// Running are the apiservers by site.
 	Running map[string]*lab.Process
 	// Flags are added at the next start of a site's apiserver.
@@ -41,7 +41,7 @@ func NewControlPlane(t testing.TB, c *cluster.Cluster) *ControlPlane {
 	must(t, os.MkdirAll(dir, 0o700))
 	k := &ControlPlane{
 		t: t, c: c, dir: dir, authority: lab.NewCA("kubernetes"),
-		CA: filepath.Join(dir, "ca.crt"), Key: filepath.Join(dir, "ca.key"),
+		CA:      filepath.Join(dir, "ca.crt"),
 		Running: map[string]*lab.Process{}, Flags: map[string][]string{},
 	}
 	must(t, k.authority.Write(filepath.Join(dir, "ca")))
@@ -67,6 +67,13 @@ func (k *ControlPlane) Identity(user, group string) (file string) {
 	return file
 }
 
+// Kubeconfig is that of a client of this address, whose file [ControlPlane.Identity] has written.
+func (k *ControlPlane) Kubeconfig(addr, identity string) string {
+	return lab.Kubeconfig(
+		fmt.Sprintf(`server: "https://%s", tls-server-name: kubernetes, certificate-authority: %q`, addr, k.CA),
+		fmt.Sprintf("client-certificate: %q, client-key: %[1]q", identity))
+}
+
 // Addr is the address of a site's apiserver.
 func (k *ControlPlane) Addr(site string) string { return net.JoinHostPort(k.c.Host(site), "6443") }
 
@@ -82,21 +89,16 @@ func (k *ControlPlane) Servers() string {
 // Start starts apiservers one after the other, and waits until each is ready.
 func (k *ControlPlane) Start(sites ...string) {
 	k.t.Helper()
-	program, err := lab.KubeAPIServer(k.t.Context(), os.Stderr)
-	must(k.t, err)
 	for _, site := range sites {
+		argv, err := lab.APIServer{Etcd: k.c.Site(site).ClientURL, Address: k.c.Host(site),
+			Cert: filepath.Join(k.dir, "server"), Signer: filepath.Join(k.dir, "ca"),
+			Flags: append([]string{"--client-ca-file", k.CA, "--shutdown-delay-duration", "3s",
+				"--shutdown-watch-termination-grace-period", "2s"}, k.Flags[site]...),
+		}.Command(k.t.Context(), os.Stderr)
+		must(k.t, err)
 		// Apiservers with one host name would share an identity lease.
-		argv := []string{
-			"unshare", "--uts", "sh", "-c", `echo "$0" >/proc/sys/kernel/hostname && exec "$@"`, site,
-			program, "--etcd-servers", k.c.Site(site).ClientURL, "--advertise-address", k.c.Host(site),
-			"--tls-cert-file", filepath.Join(k.dir, "server.crt"),
-			"--tls-private-key-file", filepath.Join(k.dir, "server.key"),
-			"--client-ca-file", k.CA, "--authorization-mode", "Node,RBAC",
-			"--service-cluster-ip-range", "10.0.0.0/24", "--service-account-issuer", "https://kubernetes.invalid",
-			"--service-account-key-file", k.CA, "--service-account-signing-key-file", k.Key,
-			"--shutdown-delay-duration", "3s", "--shutdown-watch-termination-grace-period", "2s",
-		}
-		k.Running[site], err = k.c.Run(site, "apiserver", nil, append(argv, k.Flags[site]...)...)
+		named := []string{"unshare", "--uts", "sh", "-c", `echo "$0" >/proc/sys/kernel/hostname && exec "$@"`, site}
+		k.Running[site], err = k.c.Run(site, "apiserver", nil, append(named, argv...)...)
 		must(k.t, err)
 		k.WaitReady(site)
 	}

@@ -3,7 +3,7 @@
 //
 //	func TestMain(m *testing.M) { os.Exit(network.RunTests(m, fleet.Enabled(), download)) }
 //
-//	fleet.Want(t, "test-patroni")
+//	fleet.Want(t)
 //	f := fleet.New(t, network.Config{Sites: []string{"a", "b", "arbiter"}})
 //	third := f.Boot("arbiter", lab.Hardware{})
 //	fleet.InstallPackage(third.Shell)

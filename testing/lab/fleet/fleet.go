@@ -21,11 +21,11 @@ var dist = os.Getenv("TWOK_DIST")
 // Enabled says whether there is a package to test.
 func Enabled() bool { return dist != "" }
 
-// Want skips a test unless there is a package. target is the target of make that runs the test.
-func Want(t testing.TB, target string) {
+// Want skips a test unless there is a package.
+func Want(t testing.TB) {
 	t.Helper()
 	if !Enabled() {
-		t.Skipf("make %s runs this", target)
+		t.Skip("this needs the package in TWOK_DIST: make steps lists the steps that build it")
 	}
 }
 

@@ -18,7 +18,7 @@ var breaks = []struct{ facts, step string }{
 	{`^json twok lost-writes .*\.(value|value_text|cut)$`, "`--show-values`"},
 	{`^twok/arbiter/arbitertest: (\(\*Client\)\.SetReachable|FreePort|Tool|Web\w+|Start(Lighttpd|Nginx)): removed`, "deprecated names"},
 	{`^twok/(arbiter|rejoin): .*(EntryOf|NudgeKey|Minor|Mute|TellRaft)\b.*: removed`, "deprecated names"},
-	{`^make (bench|matrix)$`, "`make help`"},
+	{`^make ((test|bench|demo|mutants|lint|proof|gate|build)-.*|matrix)$`, "`make help`"},
 }
 
 // requireAnnounced fails for each fact that is gone without an upgrade step.

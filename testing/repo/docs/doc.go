@@ -1,4 +1,4 @@
 // Package docs keeps the documents true. Its tests follow the links, and compare README's demo, the
 // shipped units and the generated parts of docs/ with the program. README's steps to install run in
-// testing/e2e/install. go test ./testing/repo/docs -update writes the generated parts anew.
+// testing/e2e/machines. go test ./testing/repo/docs -update writes the generated parts anew.
 package docs

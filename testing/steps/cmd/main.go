@@ -15,7 +15,7 @@ import (
 	"twok/testing/steps"
 )
 
-const usage = `usage: steps [-reuse=false] [-verdicts FILE] [TIER [STEP ...]]
+const usage = `usage: steps [-reuse=false] [-verdicts FILE] [-flags FLAGS] [TIER [STEP ...]]
 
 Runs the steps of a tier, or only the named ones. Without a tier it lists all steps.
 
@@ -26,6 +26,7 @@ example: bin/steps nightly fuzz rules
 func main() {
 	reuse := flag.Bool("reuse", true, "skip a step that has passed with the same inputs")
 	verdicts := flag.String("verdicts", "", "also read and keep the verdicts in this `file`")
+	flags := flag.String("flags", "", "more `flags` for each go test, as the shell reads them")
 	flag.Usage = func() {
 		fmt.Fprint(flag.CommandLine.Output(), usage)
 		flag.PrintDefaults()
@@ -35,7 +36,7 @@ func main() {
 	if flag.NArg() == 0 {
 		err = printList()
 	} else {
-		err = run(flag.Arg(0), flag.Args()[1:], *reuse, *verdicts)
+		err = run(flag.Arg(0), flag.Args()[1:], *flags, *reuse, *verdicts)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "error:", err)
@@ -52,11 +53,11 @@ func printList() error {
 	return w.Flush()
 }
 
-func run(tier string, names []string, reuse bool, verdicts string) error {
+func run(tier string, names []string, flags string, reuse bool, verdicts string) error {
 	ctx, stop := signal.NotifyContext(context.Background(),
 		os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE)
 	defer stop()
-	selected := steps.Select(steps.List, steps.Tier(tier), names)
+	selected := steps.Select(steps.List, steps.Tier(tier), names, flags)
 	if len(selected) == 0 {
 		return fmt.Errorf("%q is no tier; choose test, gate, nightly or check-all", tier)
 	}
@@ -76,8 +77,8 @@ func run(tier string, names []string, reuse bool, verdicts string) error {
 	}
 	defer unlock()
 	title := "make " + tier
-	if len(names) > 0 {
-		title = "selected steps, not the whole of " + title + ","
+	if len(names) > 0 || flags != "" {
+		title = "selected steps or tests, not a whole tier,"
 	}
 	runner := steps.Runner{Checkout: checkout, Store: store, Verdicts: verdicts, Reuse: reuse,
 		Out: os.Stdout}

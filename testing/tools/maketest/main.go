@@ -21,7 +21,7 @@ import (
 	"twok/testing/lab"
 )
 
-const usage = `usage: maketest [-short] [-race] [-build] [-parallel N] [-run REGEXP] [-skip REGEXP] [-name NAME] [PACKAGE ...]
+const usage = `usage: maketest [-short] [-race] [-build] [-parallel N] [-run REGEXP] [-skip REGEXP] [-except DIRS] [-name NAME] [PACKAGE ...]
 
 Builds what the tests need, then runs the tests of these packages (./... if there are none).
 
@@ -45,6 +45,7 @@ type options struct {
 	name     string // of the directory in bin
 	run      string
 	skip     string
+	except   string
 	packages []string
 }
 
@@ -58,6 +59,7 @@ func main() {
 	flag.DurationVar(&o.timeout, "timeout", 30*time.Minute, "ends a package that hangs")
 	flag.StringVar(&o.run, "run", "", "only the tests whose names match")
 	flag.StringVar(&o.skip, "skip", "", "not the tests whose names match")
+	flag.StringVar(&o.except, "except", "", "not the packages in these `directories`, with commas")
 	flag.StringVar(&o.name, "name", "test", "programs and logs go to bin/`NAME`")
 	flag.Parse()
 	o.packages = flag.Args()
@@ -195,6 +197,9 @@ func build(ctx context.Context, o options, root, dir string, out io.Writer) ([]*
 	if err != nil {
 		return nil, err
 	}
+	packages = slices.DeleteFunc(packages, func(p *program) bool {
+		return slices.Contains(strings.Split(o.except, ","), p.name)
+	})
 	done = say(fmt.Sprintf("the tests of %d packages", len(packages)))
 	// The go command names a test program by the last part of the package's path, so packages with
 	// equal last parts are built one after the other, into directories of their own.
@@ -290,7 +295,8 @@ func run(ctx context.Context, o options, packages []*program, dir string, out io
 					verdict, all.broken = "FAIL", append(all.broken, p.name)
 					fmt.Fprintf(out, "%s%s: %v\n", r.output, p.name, err)
 				}
-				fmt.Fprintf(out, "%s %-24s %4d passed %4d skipped %5.0f s\n", verdict, p.name, r.passed, r.skipped, time.Since(begin).Seconds())
+				fmt.Fprintf(out, "%s %-24s %4d passed %4d skipped %5.0f s, CPU %3.0f s\n",
+					verdict, p.name, r.passed, r.skipped, time.Since(begin).Seconds(), r.cpu.Seconds())
 				mu.Unlock()
 			}
 		})
@@ -330,5 +336,7 @@ func (p *program) test(ctx context.Context, o options, log string) (result, erro
 	if err != nil {
 		return result{}, err
 	}
-	return read(text, failed != nil), failed
+	r := read(text, failed != nil)
+	r.cpu = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+	return r, failed
 }

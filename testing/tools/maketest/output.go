@@ -3,11 +3,13 @@ package main
 import (
 	"bytes"
 	"strings"
+	"time"
 )
 
 // result is what a package's tests did. Subtests do not count.
 type result struct {
 	passed, failed, skipped int
+	cpu                     time.Duration
 	output                  []byte // what is worth reading: all that failed tests said
 }
 
