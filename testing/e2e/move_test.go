@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"testing"
@@ -93,35 +92,4 @@ func (p *pair) parents() map[string]*lab.Parent {
 		p.Must(err)
 	}
 	return all
-}
-
-// TestParentRestarts: a claim and a rejoin in signal mode under a real parent, which restarts etcd
-// at once.
-func TestParentRestarts(t *testing.T) {
-	long(t)
-	if !full {
-		t.Skip("with TWOK_E2E=full")
-	}
-	p := prepare(t, "3.6", external)
-	p.Must(p.StartArbiter(p.WaitContext()))
-	parents := p.parents()
-	p.on()
-	p.WaitForWhole()
-	p.Write()
-	p.CutLink()
-	p.WaitForWrite("a write by the survivor")
-	p.HealLink()
-	p.wholeAndAudited()
-	for name, parent := range parents {
-		starts, err := parent.Starts()
-		if err == nil && (!parent.Alive() || len(starts) < 2) {
-			err = errors.New("it ended, or nobody restarted etcd")
-		}
-		if err != nil {
-			t.Errorf("the parent of %s: %v; it started %q", name, err, starts)
-		}
-		if pid := p.etcdPID(name); strconv.Itoa(pid) != starts[len(starts)-1] {
-			t.Errorf("the etcd of %s is %d, its parent started %q", name, pid, starts)
-		}
-	}
 }

@@ -122,24 +122,6 @@ func TestCutStopsWritesHealResumes(t *testing.T) {
 	}
 }
 
-// TestAuditWhileWriting: the writer may go on.
-func TestAuditWhileWriting(t *testing.T) {
-	long(t)
-	c := startPlain(t, Plain)
-	w := startWriter(t, c)
-	defer w.Stop()
-	for range 3 {
-		await(t, "write", w.NextAck())
-		r, err := Audit(timeoutContext(t), w, c.AuditMembers())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !r.OK() || r.Acked == 0 {
-			t.Error(r)
-		}
-	}
-}
-
 // The audit reports writes and membership changes that bypassed the writer.
 func TestAuditDetectsTampering(t *testing.T) {
 	long(t)

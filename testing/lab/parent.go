@@ -48,12 +48,6 @@ func Restarting(log string, argv ...string) []string {
 
 func parentLog(s *Site) string { return filepath.Join(s.Dir, "parent.log") }
 
-// PID is the parent's process.
-func (p *Parent) PID() int { return p.x.PID() }
-
-// Alive says whether the parent runs.
-func (p *Parent) Alive() bool { return p.x.Alive() }
-
 // Stop ends etcd and its parent by SIGTERM, as stopping a unit does, and waits for both.
 func (p *Parent) Stop() { p.x.End(syscall.SIGTERM, 20*time.Second) }
 

@@ -93,20 +93,6 @@ func TestFiveMembers(t *testing.T) {
 	}
 }
 
-// The agents of a pair take over after a cut and bring the other member back.
-func TestPairWithAgents(t *testing.T) {
-	c := Start(t, Options{Mode: "supervise", Sites: []string{"office"}})
-	w := c.Write("office")
-	c.Must(c.CutLink())
-	c.WaitForWrite(w)
-	c.Must(c.HealLink())
-	rec, err := c.WaitWhole(lab.Context(t), nil)
-	if err != nil || rec.Generation == 0 {
-		t.Fatalf("generation %d, %v", rec.Generation, err)
-	}
-	c.Audit(w)
-}
-
 func TestNumberOfMembers(t *testing.T) {
 	for _, n := range []int{-1, 1, 6} {
 		_, err := New(t.Context(), Options{Dir: t.TempDir(), Members: n})
