@@ -39,6 +39,7 @@ func (c *databaseCluster) playShortCuts(selected *regexp.Regexp) {
 		if !selected.MatchString(c.Name() + "/" + name) {
 			continue
 		}
+		c.protected() // the loser of the last trial may still be held down
 		c.setWatchers(s.flags)
 		for _, database := range databases {
 			c.kubectl(fmt.Sprintf(`patch cluster %s --type merge -p '{"spec": {"failoverDelay": %d}}'`,
