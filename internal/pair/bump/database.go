@@ -2,7 +2,6 @@ package bump
 
 import (
 	"context"
-	"encoding/binary"
 	"encoding/json"
 	"fmt"
 
@@ -16,25 +15,6 @@ import (
 	"twok/internal/pair/replay"
 	"twok/walsurgery"
 )
-
-// appliedIndex reads consistent_index, which is zero if nothing was applied.
-func appliedIndex(db *member.DBFile) (index uint64, err error) {
-	err = db.Each("meta", func(e member.Element) (bool, error) {
-		if string(e.Key) != string(schema.MetaConsistentIndexKeyName) {
-			return false, nil
-		}
-		value, err := e.Value()
-		if err != nil {
-			return true, err
-		}
-		if len(value) != 8 {
-			return true, fmt.Errorf("consistent_index has %d bytes: %w", len(value), member.ErrDatabase)
-		}
-		index = binary.BigEndian.Uint64(value)
-		return true, nil
-	})
-	return index, err
-}
 
 // applyRequests applies the requests of the log after an index, committed or not, because the
 // append commits them all.

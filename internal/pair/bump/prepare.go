@@ -62,7 +62,7 @@ func appliedIndexOf(dataDir string) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	applied, err := appliedIndex(db)
+	applied, err := db.Applied()
 	return applied, errors.Join(err, db.Close())
 }
 
@@ -134,7 +134,7 @@ func writeDatabase(lg *zap.Logger, dataDir string, f *os.File, log *walsurgery.L
 		return b, nil, err
 	}
 	defer func() { err = errors.Join(err, src.Close()) }()
-	applied, err := appliedIndex(src)
+	applied, err := src.Applied()
 	if err != nil {
 		return b, nil, err
 	}

@@ -2,8 +2,6 @@ package lostwrites
 
 import (
 	"bytes"
-	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -151,35 +149,18 @@ func (d *dir) readDatabase() error {
 	if n := len(d.revs); n > 0 {
 		d.newest = max(d.newest, d.revs[n-1].main)
 	}
-	err := d.db.Each("meta", func(e member.Element) (bool, error) {
-		var err error
-		if string(e.Key) == "consistent_index" {
-			d.applied, err = number(e, 8)
-		}
-		return false, err
-	})
+	members, err := d.db.Members()
 	if err != nil {
 		return err
 	}
-	// The applied configuration.
 	d.voters = map[uint64]bool{}
-	return d.db.Each("members", func(e member.Element) (bool, error) {
-		b, err := e.Value()
-		if err != nil {
-			return false, err
-		}
-		var m struct {
-			ID        uint64 `json:"id"`
-			IsLearner bool   `json:"isLearner"`
-		}
-		if err := json.Unmarshal(b, &m); err != nil {
-			return false, fmt.Errorf("member %s: %w: %w", e.Key, member.ErrDatabase, err)
-		}
-		if !m.IsLearner {
+	for _, m := range members {
+		if !m.Learner {
 			d.voters[m.ID] = true
 		}
-		return false, nil
-	})
+	}
+	d.applied, err = d.db.Applied()
+	return err
 }
 
 // findToken finds the log's last write of the pair token.
@@ -201,33 +182,12 @@ func (d *dir) findToken() {
 	}
 }
 
-// number reads a number at the beginning of a value of n bytes.
-func number(e member.Element, n int) (uint64, error) {
-	b, err := e.Head(int64(n) + 1)
-	if err == nil && len(b) != n {
-		err = fmt.Errorf("%s has %d bytes, not %d: %w", e.Key, len(b), n, member.ErrDatabase)
-	}
-	if err != nil {
-		return 0, err
-	}
-	return binary.BigEndian.Uint64(b), nil
-}
-
-// readKeys reads all revisions and leases. The keys of the key bucket are main, '_', sub and, for a
-// tombstone, 't' (etcd storage/mvcc/revision.go).
-func (d *dir) readKeys() error {
-	d.compacted = 0
+// readKeys reads all revisions and leases.
+func (d *dir) readKeys() (err error) {
 	d.revs = nil
 	d.byKey = map[string][]int32{}
 	d.leases = map[int64]int64{}
-	err := d.db.Each("meta", func(e member.Element) (bool, error) {
-		if k := string(e.Key); k != "scheduledCompactRev" && k != "finishedCompactRev" {
-			return false, nil
-		}
-		rev, err := number(e, 17)
-		d.compacted = max(d.compacted, int64(rev))
-		return false, err
-	})
+	d.compacted, err = d.db.Compacted()
 	if err != nil {
 		return err
 	}
@@ -247,37 +207,27 @@ func (d *dir) readKeys() error {
 		return err
 	}
 	names := map[string]string{} // one copy of each key
-	return d.db.Each("key", func(e member.Element) (bool, error) {
-		tomb := len(e.Key) == 18 && e.Key[17] == 't'
-		if len(e.Key) != 17 && !tomb || e.Key[8] != '_' || e.Key[0]&0x80 != 0 {
-			return false, fmt.Errorf("%.40q is not a revision: %w", e.Key, member.ErrDatabase)
-		}
+	return d.db.Revisions(func(at member.Revision, e member.Element) (bool, error) {
 		b, err := e.Value()
 		if err != nil {
 			return false, err
 		}
 		var kv mvccpb.KeyValue
 		if err := proto.Unmarshal(b, &kv); err != nil {
-			return false, fmt.Errorf("revision %x: %w: %w", e.Key, member.ErrDatabase, err)
+			return false, fmt.Errorf("revision %x: %w", e.Key, err)
 		}
 		key, ok := names[string(kv.Key)]
 		if !ok {
 			key = string(kv.Key)
 			names[key] = key
 		}
-		r := revision{main: int64(binary.BigEndian.Uint64(e.Key)),
-			sub:       int64(binary.BigEndian.Uint64(e.Key[9:])),
-			tombstone: tomb, key: key, create: kv.CreateRevision, version: kv.Version, lease: kv.Lease,
+		r := revision{main: at.Main, sub: at.Sub, tombstone: at.Tombstone, key: key,
+			create: kv.CreateRevision, version: kv.Version, lease: kv.Lease,
 			value: Value{n: len(kv.Value), d: d}}
 		if ref, ok := e.Ref(); ok {
 			r.value.db = ref
 		} else {
 			r.value.mem = slices.Clone(kv.Value)
-		}
-		if n := len(d.revs); n > 0 && (r.main < d.revs[n-1].main || r.main == d.revs[n-1].main &&
-			r.sub <= d.revs[n-1].sub) {
-			return false, fmt.Errorf("revision %d.%d follows %d.%d: %w", r.main, r.sub,
-				d.revs[n-1].main, d.revs[n-1].sub, member.ErrDatabase)
 		}
 		d.byKey[key] = append(d.byKey[key], int32(len(d.revs)))
 		d.revs = append(d.revs, r)

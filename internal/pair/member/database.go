@@ -2,14 +2,13 @@ package member
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"strconv"
 
-	"go.etcd.io/bbolt"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -70,50 +69,18 @@ type appliedToken struct {
 }
 
 // readDatabase reads the locked database. Errors: ErrLockLost, ErrDatabase.
-func readDatabase(lock *Lock) (database, error) {
-	var db database
-	err := guardDatabase(lock.path, func() error {
-		return lock.View(func(tx *bbolt.Tx) error {
-			// Here too, so that View ends its transaction and closes the backend.
-			return guardDatabase(lock.path, func() error {
-				file := lockedFile{lock}
-				size, err := file.size()
-				if err != nil {
-					return err
-				}
-				t, err := newTree(tx, file, size)
-				if err != nil {
-					return err
-				}
-				return db.read(t)
-			})
-		})
-	})
-	switch {
-	case err == nil:
-		return db, nil
-	case lockLost(err):
-		return database{}, fmt.Errorf("read database %s: %w: %w", lock.path, ErrLockLost, err)
-	case errors.Is(err, ErrDatabase):
-		return database{}, err
+func readDatabase(lock *Lock) (db database, err error) {
+	before := lock.Verify()
+	d, err := lock.open()
+	if err == nil {
+		err = damaged(lock.path, errors.Join(db.read(d.t), d.Close()))
 	}
-	return database{}, fmt.Errorf("read database %s: %w: %w", lock.path, ErrDatabase, err)
-}
-
-func lockLost(err error) bool {
-	return errors.Is(err, errLost) || errors.Is(err, ErrReplaced) || errors.Is(err, errReleased)
-}
-
-// guardDatabase turns what bbolt does on damaged metadata into an error: it panics, or
-// reads beyond the file's end through the mapping.
-func guardDatabase(path string, fn func() error) (err error) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() {
-		if r := recover(); r != nil {
-			err = fmt.Errorf("read database %s: %w: %v", path, ErrDatabase, r)
-		}
-	}()
-	return fn()
+	// The path must name what was read: a member directory that was exchanged meanwhile belongs to
+	// another log.
+	if lost := cmp.Or(before, lock.Verify()); lost != nil {
+		return database{}, fmt.Errorf("read database %s: %w: %w", lock.path, ErrLockLost, lost)
+	}
+	return db, err
 }
 
 func (db *database) read(t *tree) error {
@@ -128,7 +95,14 @@ func (db *database) read(t *tree) error {
 
 // readMembership reads the members, and the index as of which they are.
 func (db *database) readMembership(t *tree) error {
-	err := t.each(bucketMeta, false, func(e Element) (bool, error) {
+	if err := db.readApplied(t); err != nil {
+		return err
+	}
+	return db.readMembers(t)
+}
+
+func (db *database) readApplied(t *tree) error {
+	return t.each(bucketMeta, false, func(e Element) (bool, error) {
 		if string(e.Key) != keyApplied {
 			return false, nil
 		}
@@ -141,10 +115,6 @@ func (db *database) readMembership(t *tree) error {
 		}
 		return true, err
 	})
-	if err != nil {
-		return err
-	}
-	return db.readMembers(t)
 }
 
 func (db *database) readMembers(t *tree) error {
@@ -226,6 +196,31 @@ const (
 	markedLen   = revisionLen + 1 // and 't': a tombstone
 )
 
+// Revision is the key of an element of the key bucket.
+type Revision struct {
+	Main, Sub int64
+	Tombstone bool
+}
+
+// revisions visits the key bucket, and checks that its keys are revisions in their order.
+func (t *tree) revisions(back bool, visit func(Revision, Element) (stop bool, err error)) error {
+	var last []byte
+	return t.each(bucketKey, back, func(e Element) (bool, error) {
+		k := e.Key
+		tombstone := len(k) == markedLen && k[markedLen-1] == 't'
+		if (len(k) != revisionLen && !tombstone) || k[8] != '_' || k[0]&0x80 != 0 {
+			return false, fmt.Errorf("%.40q is not a revision", k)
+		}
+		order := bytes.Compare(k[:revisionLen], last)
+		if last != nil && (order == 0 || back != (order < 0)) {
+			return false, fmt.Errorf("the revisions %x and %x are out of order", last, k)
+		}
+		last = append(last[:0], k[:revisionLen]...)
+		number := binary.BigEndian.Uint64
+		return visit(Revision{int64(number(k)), int64(number(k[9:])), tombstone}, e)
+	})
+}
+
 // keyPrefix begins every mvccpb.KeyValue of pairtoken.Key: field 1, length, key. etcd's
 // marshallers, gogo's and Google's, write fields in the order of their numbers.
 var keyPrefix = protowire.AppendString(
@@ -233,22 +228,8 @@ var keyPrefix = protowire.AppendString(
 
 // findToken scans from the newest revision backwards and compares only the key.
 func (db *database) findToken(t *tree) error {
-	var above [markedLen]byte
-	none := true
-	return t.each(bucketKey, true, func(e Element) (bool, error) {
-		k := e.Key
-		tombstone := len(k) == markedLen && k[markedLen-1] == 't'
-		if (len(k) != revisionLen && !tombstone) || k[8] != '_' || k[0]&0x80 != 0 {
-			return false, fmt.Errorf("%.40q is not a revision", k)
-		}
-		switch {
-		case none:
-			none = false
-			db.newest = int64(binary.BigEndian.Uint64(k))
-		case bytes.Compare(k[:revisionLen], above[:revisionLen]) >= 0:
-			return false, fmt.Errorf("revision %x follows %x", above, k)
-		}
-		copy(above[:], k)
+	return t.revisions(true, func(r Revision, e Element) (bool, error) {
+		db.newest = max(db.newest, r.Main)
 		v, err := e.Head(int64(len(keyPrefix)))
 		if err != nil {
 			return false, err
@@ -264,15 +245,16 @@ func (db *database) findToken(t *tree) error {
 		switch {
 		case !keyFirst && !isTokenKey(v):
 			return false, nil
-		case tombstone:
+		case r.Tombstone:
 			return true, nil
 		}
 		var kv mvccpb.KeyValue
 		if err := proto.Unmarshal(v, &kv); err != nil || string(kv.Key) != pairtoken.Key {
-			return false, fmt.Errorf("revision %x of %s does not decode: %v", k, pairtoken.Key, err)
+			return false, fmt.Errorf("revision %x of %s does not decode: %v",
+				e.Key, pairtoken.Key, err)
 		}
 		db.token = appliedToken{found: true, value: bytes.Clone(kv.Value), lease: kv.Lease,
-			main: int64(binary.BigEndian.Uint64(k))}
+			main: r.Main}
 		return true, nil
 	})
 }

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -9,18 +10,23 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	etcdapi "twok/internal/etcd/api"
 )
 
 // DBFile is a database that nobody uses, such as one in a directory that was set
 // aside. It is read page by page, without a lock, without bbolt and without a change,
 // the access time included where the file system lets this user say so. Its methods may be
-// called by several goroutines, but Each by one at a time.
+// called by several goroutines, but all except Read by one at a time.
 type DBFile struct {
-	path string
-	f    *os.File
-	t    *tree
-	tx   uint64 // the transaction that it is read as of
+	f  *os.File
+	t  *tree
+	tx uint64 // the transaction that it is read as of
 }
+
+// errEmpty: the database has no bytes (etcd ended while it created it). It holds nothing, and etcd
+// can start on it.
+var errEmpty = errors.New("the database file is empty")
 
 // Ref is where a value is in the file.
 type Ref struct{ Off, Len int64 }
@@ -41,16 +47,33 @@ func OpenDB(path string) (*DBFile, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open database: %w", err)
 	}
-	d := &DBFile{path: path, f: f}
+	return newDBFile(f)
+}
+
+// newDBFile takes over f. On an error f is closed.
+func newDBFile(f *os.File) (*DBFile, error) {
+	d := &DBFile{f: f}
 	if err := d.open(); err != nil {
 		f.Close()
-		return nil, d.damaged(err)
+		return nil, damaged(f.Name(), err)
 	}
 	return d, nil
 }
 
-func (d *DBFile) damaged(err error) error {
-	return fmt.Errorf("read database %s: %w: %w", d.path, ErrDatabase, err)
+// damaged makes an error ErrDatabase. It returns nil for nil.
+func damaged(path string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("read database %s: %w: %w", path, ErrDatabase, err)
+}
+
+// orEmpty is the error of a reader to which a bucket that does not exist is an empty one.
+func (d *DBFile) orEmpty(err error) error {
+	if errors.Is(err, errNoBucket) {
+		return nil
+	}
+	return damaged(d.f.Name(), err)
 }
 
 // meta is a metadata page as bbolt writes it (internal/common/meta.go): magic u32, version u32,
@@ -79,6 +102,9 @@ func (d *DBFile) open() error {
 	}
 	if !st.Mode().IsRegular() {
 		return errors.New("it is not a file")
+	}
+	if st.Size() == 0 {
+		return errEmpty
 	}
 	b := make([]byte, headerLen+metaLen)
 	at := func(off int64) (meta, bool) {
@@ -120,33 +146,37 @@ func (d *DBFile) Close() error { return d.f.Close() }
 // Each visits the elements of a bucket in the order of their keys until visit says stop. A bucket
 // that does not exist has none. The error is visit's, or ErrDatabase.
 func (d *DBFile) Each(bucket string, visit func(Element) (stop bool, err error)) error {
-	d.t.visitsLeft = 8 * d.t.pages
-	found := false
-	root, err := d.t.page(d.t.root)
-	if err == nil {
-		_, err = d.t.walk(root, false, 1, func(e Element) (bool, error) {
-			found = e.bucket && string(e.Key) == bucket
-			return found, nil
-		})
-	}
-	if err != nil {
-		return d.damaged(fmt.Errorf("buckets: %w", err))
-	}
-	if !found {
-		return nil
-	}
 	var visitErr error
-	err = d.t.each(bucket, false, func(e Element) (stop bool, _ error) {
+	err := d.t.each(bucket, false, func(e Element) (stop bool, _ error) {
 		stop, visitErr = visit(e)
 		return stop || visitErr != nil, nil
 	})
-	if visitErr != nil {
-		return visitErr
-	}
-	if err != nil {
-		return d.damaged(err)
-	}
-	return nil
+	return cmp.Or(visitErr, d.orEmpty(err))
+}
+
+// Applied is consistent_index, which is zero if nothing was applied.
+func (d *DBFile) Applied() (uint64, error) {
+	var db database
+	err := db.readApplied(d.t)
+	return db.applied, d.orEmpty(err)
+}
+
+// Members is the member list as of Applied.
+func (d *DBFile) Members() ([]etcdapi.Member, error) {
+	var db database
+	err := d.t.each(bucketMembers, false, db.member)
+	return db.members, d.orEmpty(err)
+}
+
+// Compacted is the revision below which others may be gone, or zero.
+func (d *DBFile) Compacted() (int64, error) {
+	p, err := readProgress(d.t)
+	return max(p.scheduled, p.finished), d.orEmpty(err)
+}
+
+// Revisions visits the key bucket, oldest first. Any error, visit's too, is ErrDatabase.
+func (d *DBFile) Revisions(visit func(Revision, Element) (stop bool, err error)) error {
+	return d.orEmpty(d.t.revisions(false, visit))
 }
 
 // Ref is where the value is, for Read. It is false in a small bucket that is stored inline.
@@ -164,7 +194,7 @@ func (d *DBFile) Read(r Ref) ([]byte, error) {
 		if errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF
 		}
-		return nil, d.damaged(err)
+		return nil, damaged(d.f.Name(), err)
 	}
 	return b, nil
 }

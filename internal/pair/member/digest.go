@@ -51,7 +51,7 @@ func DigestAt(ctx context.Context, dataDir string, revision int64) (Digest, erro
 		}
 		var next digester
 		var now progress
-		err := d.readConsistently(func() (err error) {
+		err := d.readConsistently(chunkAttempts, func() (err error) {
 			next = sum
 			now, err = readProgress(d.t)
 			if err != nil {
@@ -80,7 +80,7 @@ func openAt(ctx context.Context, path string,
 			return nil, 0, err
 		}
 		var p progress
-		err = d.readConsistently(func() (err error) {
+		err = d.readConsistently(chunkAttempts, func() (err error) {
 			p, err = readProgress(d.t)
 			return err
 		})
@@ -98,26 +98,6 @@ func openAt(ctx context.Context, path string,
 				revision, path, ctx.Err())
 		}
 	}
-}
-
-// readConsistently repeats read until no transaction was committed while it ran.
-func (d *DBFile) readConsistently(read func() error) error {
-	for range chunkAttempts {
-		if err := d.open(); err != nil {
-			return d.damaged(err)
-		}
-		tx := d.tx
-		d.t.visitsLeft = 8 * d.t.pages
-		err := read()
-		if d.open() != nil || d.tx != tx {
-			continue
-		}
-		if err != nil {
-			return d.damaged(err)
-		}
-		return nil
-	}
-	return fmt.Errorf("read database %s: %w", d.path, ErrBusy)
 }
 
 // progress is how far a database has come, in revisions.

@@ -39,8 +39,7 @@
 //     Closing alone does not wake a sleeping flock(2).
 //  4. Every descriptor is close-on-exec: no child of the agent inherits a lock. Release unlocks
 //     explicitly, so a child between fork and exec cannot prolong it.
-//  5. bbolt makes the lock shared while Lock.Backend is open (flock replaces the lock of the same
-//     open file). Its Close makes it exclusive again, or fails with errLost.
+//  5. The lock stays exclusive while the database is read, because bbolt does not open it.
 //  6. Every wait ends with its context.
 //  7. One agent per data directory (P20): AgentLock. The file moves with the directory, so set
 //     aside <dataDir>/member, never the data directory itself.
@@ -72,8 +71,7 @@
 //     sets Token.Bad, Tail.Bad or Confs.Unknown. Either denies (P11).
 //  10. A damaged database ends in ErrDatabase: no panic, no fault, no endless walk, no allocation
 //     beyond one value. bbolt's own cursor does not promise that (a page that points to an ancestor
-//     uses up all memory), so bbolt opens the file and chooses its metadata page, and the pages are
-//     read with checks (tree). They have no checksum: damage that leaves a well-formed tree cannot
-//     be noticed here.
+//     uses up all memory), so [DBFile] reads the pages with checks (tree). They have no checksum:
+//     damage that leaves a well-formed tree cannot be noticed here.
 //  11. A lock that was lost while reading is ErrLockLost, whatever else was found.
 package member

@@ -10,8 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"go.etcd.io/bbolt"
-	bolterrors "go.etcd.io/bbolt/errors"
 	"golang.org/x/sys/unix"
 )
 
@@ -24,9 +22,6 @@ var (
 	// errLost: a lock that was ours is not any more. Remedy: abort, trust nothing
 	// that was read since the last Verify, start over.
 	errLost = errors.New("the lock on the database was lost")
-	// errEmpty: the database has no bytes (etcd ended while it created it). It holds
-	// nothing, and etcd can start on it.
-	errEmpty = errors.New("the database file is empty")
 	// errReleased: a Lock or a queued request was used after its end.
 	errReleased = errors.New("the lock was released")
 )
@@ -42,7 +37,6 @@ type Lock struct {
 	path     string
 	fd       int // -1 after Release
 	dev, ino uint64
-	backend  *Backend // open, or nil
 }
 
 // TryLock takes the lock without waiting. ErrHeld when somebody has it,
@@ -74,8 +68,8 @@ func WithLock(dataDir string, f func() error) error {
 }
 
 // Held says whether somebody has the database's lock. /proc/locks hides other PID namespaces, so
-// Held takes the lock for a moment: do not call it beside a claim, whose lock changes between
-// shared and exclusive. While etcd swaps the file, as at the end of a defrag, it holds no lock.
+// Held takes the lock for a moment: do not call it beside a claim. While etcd swaps the file, as at
+// the end of a defrag, it holds no lock.
 func Held(dataDir string) (bool, error) {
 	l, err := TryLock(dataDir)
 	switch {
@@ -119,12 +113,11 @@ func (l *Lock) Verify() error {
 	if l.fd < 0 {
 		return fmt.Errorf("verify lock of %s: %w", l.path, errReleased)
 	}
-	if l.backend != nil {
-		return fmt.Errorf("verify lock of %s: the backend is open, which makes the lock shared: "+
-			"close it first", l.path)
-	}
-	if err := l.relock(); err != nil {
-		return err
+	if err := flock(l.fd, unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		if errors.Is(err, unix.EWOULDBLOCK) {
+			err = errLost
+		}
+		return fmt.Errorf("lock %s: take it again: %w", l.path, err)
 	}
 	return l.samePath()
 }
@@ -151,30 +144,14 @@ func (l *Lock) samePath() error {
 	return nil
 }
 
-func (l *Lock) relock() error {
-	if err := flock(l.fd, unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		if errors.Is(err, unix.EWOULDBLOCK) {
-			err = errLost
-		}
-		return fmt.Errorf("lock %s: take it again: %w", l.path, err)
-	}
-	return nil
-}
-
-// Release releases the lock; a waiting etcd goes on within 50 ms. An open
-// Backend is closed first. A second call does nothing.
+// Release releases the lock; a waiting etcd goes on within 50 ms. A second call does nothing.
 func (l *Lock) Release() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.fd < 0 {
 		return nil
 	}
-	var err error
-	if l.backend != nil {
-		err = l.backend.DB.Close()
-		l.backend = nil
-	}
-	err = errors.Join(err, unlock(l.fd))
+	err := unlock(l.fd)
 	l.fd = -1
 	if err != nil {
 		return fmt.Errorf("release lock of %s: %w", l.path, err)
@@ -182,81 +159,15 @@ func (l *Lock) Release() error {
 	return nil
 }
 
-// Backend is a read-only bbolt on the locked file. Close it before Verify.
-type Backend struct {
-	*bbolt.DB
-	l *Lock
-}
-
-// Backend opens the database read-only through a duplicate of the locked
-// descriptor: a second open would wait for our own lock for ever. Until Close the
-// lock is shared instead of exclusive, which keeps etcd out all the same. One at a time.
-// errLost: somebody got the lock in the moment of the conversion; abort.
-func (l *Lock) Backend() (*Backend, error) {
+// open opens the locked file itself, whatever its path names by now.
+func (l *Lock) open() (*DBFile, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.fd < 0 {
-		return nil, fmt.Errorf("open %s under its lock: %w", l.path, errReleased)
-	}
-	if l.backend != nil {
-		return nil, fmt.Errorf("open %s under its lock: it is open already", l.path)
-	}
-	var st unix.Stat_t
-	if err := unix.Fstat(l.fd, &st); err != nil {
-		return nil, fmt.Errorf("open %s under its lock: %w", l.path, err)
-	}
-	if st.Size == 0 {
-		// bbolt would try to initialise it.
-		return nil, fmt.Errorf("open %s under its lock: the file is empty: %w", l.path, errEmpty)
-	}
-	db, err := bbolt.Open(l.path, 0, &bbolt.Options{
-		ReadOnly: true,
-		// Below bbolt's retry interval: one try, then ErrTimeout.
-		Timeout: time.Millisecond,
-		OpenFile: func(name string, _ int, _ os.FileMode) (*os.File, error) {
-			fd, err := unix.FcntlInt(uintptr(l.fd), unix.F_DUPFD_CLOEXEC, 3)
-			if err != nil {
-				return nil, fmt.Errorf("duplicate the locked descriptor: %w", err)
-			}
-			return os.NewFile(uintptr(fd), name), nil
-		},
-	})
+	fd, err := unix.FcntlInt(uintptr(l.fd), unix.F_DUPFD_CLOEXEC, 3)
 	if err != nil {
-		if errors.Is(err, bolterrors.ErrTimeout) {
-			// LOCK_SH was refused, and with the attempt LOCK_EX was dropped.
-			err = errLost
-		}
-		err = fmt.Errorf("open %s under its lock: %w", l.path, err)
-		return nil, errors.Join(err, l.relock())
+		return nil, damaged(l.path, fmt.Errorf("duplicate the locked descriptor: %w", err))
 	}
-	l.backend = &Backend{DB: db, l: l}
-	return l.backend, nil
-}
-
-// Close closes the database and makes the lock exclusive again. errLost: it was
-// not ours in between, nothing that was read may be used. A second call, or one after
-// Release, does nothing.
-func (b *Backend) Close() error {
-	b.l.mu.Lock()
-	defer b.l.mu.Unlock()
-	if b.l.backend != b {
-		return nil
-	}
-	b.l.backend = nil
-	if err := b.DB.Close(); err != nil {
-		return errors.Join(fmt.Errorf("close %s: %w", b.l.path, err), b.l.relock())
-	}
-	return b.l.relock()
-}
-
-// View runs fn in one read transaction of the locked database. It fails with
-// errLost when the lock was lost meanwhile, whatever fn returned.
-func (l *Lock) View(fn func(*bbolt.Tx) error) error {
-	b, err := l.Backend()
-	if err != nil {
-		return err
-	}
-	return errors.Join(b.DB.View(fn), b.Close())
+	return newDBFile(os.NewFile(uintptr(fd), l.path))
 }
 
 // Acquire takes the lock while somebody may be restarting etcd: it queues, calls

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"go.etcd.io/bbolt"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sys/unix"
 
@@ -62,14 +61,8 @@ func TestEtcdWaits(t *testing.T) {
 		e := newSignal(t, s)
 		lab.Until(t, "etcd waits", func() bool { return e.Process().Waiting })
 		for range 20 {
-			err := l.View(func(tx *bbolt.Tx) error {
-				if n := tx.Bucket([]byte("members")).Stats().KeyN; n != 1 {
-					t.Errorf("%d members", n)
-				}
-				return nil
-			})
-			if err := errors.Join(err, l.Verify()); err != nil {
-				t.Fatal(err)
+			if db, err := readDatabase(l); err != nil || len(db.members) != 1 {
+				t.Fatalf("%d members, %v", len(db.members), err)
 			}
 			// bbolt asks every 50 ms: it gets its chances.
 			time.Sleep(20 * time.Millisecond)

@@ -1,7 +1,6 @@
 package member
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io/fs"
@@ -276,85 +275,34 @@ func TestQueueSignalsAndClose(t *testing.T) {
 	mustTry(t, dir)
 }
 
-func TestBackend(t *testing.T) {
-	dir := fakeDir(t)
+func TestReadKeepsTheLock(t *testing.T) {
+	dir := someDatabase(t, func(*bbolt.Tx) error { return nil })
 	l := mustTry(t, dir)
 	before := openFDs(t)
-	for range 3 {
-		b, err := l.Backend()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := l.Backend(); err == nil {
-			t.Fatal("two backends at once")
-		}
-		if err := l.Verify(); err == nil {
-			t.Fatal("verify with an open backend must refuse: it would break the readers' lock")
-		}
-		err = b.View(func(tx *bbolt.Tx) error {
-			if v := tx.Bucket([]byte("b")).Get([]byte("k")); !bytes.Equal(v, []byte("v")) {
-				t.Errorf("read %q", v)
-			}
-			return nil
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := TryLock(dir); !errors.Is(err, ErrHeld) {
-			t.Fatalf("with the backend open: %v, want ErrHeld", err)
-		}
-		if err := errors.Join(b.Close(), b.Close()); err != nil {
-			t.Fatal(err)
-		}
-		if f, err := os.Open(DBPath(dir)); err != nil {
-			t.Fatal(err)
-		} else if err := unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB); !errors.Is(err, unix.EWOULDBLOCK) {
-			t.Fatalf("the lock is not exclusive after Close: %v", err)
-		} else {
-			f.Close()
-		}
-		if err := l.Verify(); err != nil {
-			t.Fatal(err)
-		}
+	if _, err := readDatabase(l); err != nil {
+		t.Fatal(err)
 	}
 	if n := openFDs(t); n != before {
 		t.Fatalf("%d descriptors, before %d", n, before)
 	}
-
-	// Somebody shares the lock while it is shared: it cannot be ours alone again.
-	b, err := l.Backend()
+	f, err := os.Open(DBPath(dir))
 	if err != nil {
 		t.Fatal(err)
 	}
-	flockOther(t, dir, unix.LOCK_SH)
-	if err := b.Close(); !errors.Is(err, errLost) {
-		t.Fatalf("close: %v, want ErrLost", err)
-	}
-	if err := l.Verify(); !errors.Is(err, errLost) {
-		t.Fatalf("verify: %v, want ErrLost", err)
-	}
-	if _, err := l.Backend(); err != nil {
-		t.Fatalf("a shared lock beside another one: %v", err)
-	}
-	if err := l.Release(); err != nil {
-		t.Fatal(err)
+	defer f.Close()
+	if err := unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB); !errors.Is(err, unix.EWOULDBLOCK) {
+		t.Fatalf("the lock is not exclusive after a read: %v", err)
 	}
 }
 
-// The lock is gone when bbolt asks for it: no read happens.
-func TestBackendOfLostLock(t *testing.T) {
-	dir := fakeDir(t)
+// What is read under a lock that another process has taken is worth nothing.
+func TestReadOfLostLock(t *testing.T) {
+	dir := someDatabase(t, func(*bbolt.Tx) error { return nil })
 	l := mustTry(t, dir)
 	unix.Flock(l.fd, unix.LOCK_UN)
 	other := flockOther(t, dir, unix.LOCK_EX)
-	if _, err := l.Backend(); !errors.Is(err, errLost) {
-		t.Fatalf("backend: %v, want ErrLost", err)
-	}
-	if err := l.View(func(*bbolt.Tx) error { t.Error("read without the lock"); return nil }); !errors.Is(err, errLost) {
-		t.Fatalf("view: %v, want ErrLost", err)
-	}
-	if err := l.Verify(); !errors.Is(err, errLost) {
-		t.Fatalf("verify: %v, want ErrLost", err)
+	if _, err := readDatabase(l); !errors.Is(err, errLost) || !errors.Is(err, ErrLockLost) {
+		t.Fatalf("read: %v, want ErrLockLost", err)
 	}
 	if err := unix.Flock(int(other.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		t.Fatalf("the other one lost its lock: %v", err)
@@ -366,8 +314,8 @@ func TestBackendOfLostLock(t *testing.T) {
 	}
 	other.Close()
 	l = mustTry(t, dir)
-	if _, err := l.Backend(); !errors.Is(err, errEmpty) {
-		t.Fatalf("empty database: %v, want ErrEmpty", err)
+	if _, err := readDatabase(l); !errors.Is(err, errEmpty) || !errors.Is(err, ErrDatabase) {
+		t.Fatalf("empty database: %v, want errEmpty", err)
 	}
 }
 

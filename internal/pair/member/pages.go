@@ -7,14 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-
-	"go.etcd.io/bbolt"
-	"golang.org/x/sys/unix"
 )
 
 // tree reads the buckets of a bbolt file page by page and trusts none of them: bbolt's
 // own cursor follows a page that points back to an ancestor until memory is used up, which ends the
-// process. bbolt opens the file and chooses the metadata page; the rest is this:
+// process. DBFile chooses the metadata page; the rest is this:
 //
 //	page     id u64, flags u16 (1 branch, 2 leaf), count u16, overflow u32; then count elements
 //	branch   pos u32 (from the element to its key), key size u32, page u64
@@ -27,7 +24,7 @@ type tree struct {
 	pageSize   int64
 	pages      uint64 // high water mark: pages from here on are not in use
 	root       uint64
-	visitsLeft uint64 // visits of pages that are still allowed
+	visitsLeft uint64 // visits of pages that the walk of one bucket may still make
 }
 
 const (
@@ -38,19 +35,6 @@ const (
 	maxDepth             = 32      // 2^32 pages even with two children each
 	maxValue             = 1 << 30 // far above etcd's largest request
 )
-
-// newTree is the tree of tx. The file has size bytes.
-func newTree(tx *bbolt.Tx, r io.ReaderAt, size int64) (*tree, error) {
-	root := uint64(tx.Cursor().Bucket().Root())
-	t := &tree{r: r, pageSize: int64(tx.DB().Info().PageSize), root: root}
-	if tx.Size() > size || tx.Size() < 0 {
-		return nil, fmt.Errorf("the file has %d bytes, its pages need %d: it is truncated",
-			size, tx.Size())
-	}
-	t.pages = uint64(tx.Size() / t.pageSize)
-	t.visitsLeft = 8 * t.pages // each bucket is found by a walk of its own
-	return t, nil
-}
 
 // region is a page with its overflow pages, or the page in an inline bucket's value.
 type region struct {
@@ -248,6 +232,7 @@ func (g *region) branchElement(i int64) (key []byte, page uint64, err error) {
 
 // bucket is the root of a bucket; an error if there is none.
 func (t *tree) bucket(name string) (*region, error) {
+	t.visitsLeft = 8 * t.pages
 	root, err := t.page(t.root)
 	if err != nil {
 		return nil, err
@@ -297,37 +282,4 @@ func (t *tree) each(name string, back bool, visit func(Element) (stop bool, err 
 		return fmt.Errorf("bucket %s: %w", name, err)
 	}
 	return nil
-}
-
-// lockedFile reads the locked descriptor at an offset.
-type lockedFile struct{ l *Lock }
-
-func (f lockedFile) ReadAt(b []byte, off int64) (int, error) {
-	f.l.mu.Lock()
-	defer f.l.mu.Unlock()
-	n := 0
-	for n < len(b) {
-		m, err := unix.Pread(f.l.fd, b[n:], off+int64(n))
-		if errors.Is(err, unix.EINTR) {
-			continue
-		}
-		if err != nil {
-			return n, fmt.Errorf("read %s: %w", f.l.path, err)
-		}
-		if m == 0 {
-			return n, io.ErrUnexpectedEOF
-		}
-		n += m
-	}
-	return n, nil
-}
-
-func (f lockedFile) size() (int64, error) {
-	f.l.mu.Lock()
-	defer f.l.mu.Unlock()
-	var st unix.Stat_t
-	if err := unix.Fstat(f.l.fd, &st); err != nil {
-		return 0, fmt.Errorf("size of %s: %w", f.l.path, err)
-	}
-	return st.Size, nil
 }

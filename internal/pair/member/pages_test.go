@@ -56,25 +56,24 @@ func TestTreeReadsAsBolt(t *testing.T) {
 			}
 			return nil
 		})
-		l := mustTry(t, dir)
-		err := l.View(func(tx *bbolt.Tx) error {
-			size, err := lockedFile{l}.size()
-			if err != nil {
-				return err
-			}
+		d, err := OpenDB(DBPath(dir))
+		if err != nil {
+			t.Fatal(err)
+		}
+		bolt, err := bbolt.Open(DBPath(dir), 0, &bbolt.Options{ReadOnly: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = bolt.View(func(tx *bbolt.Tx) error {
 			for _, name := range []string{bucketKey, bucketMeta, bucketMembers, bucketRemoved} {
 				for _, back := range []bool{false, true} {
-					tr, err := newTree(tx, lockedFile{l}, size)
-					if err != nil {
-						return err
-					}
 					cur := tx.Bucket([]byte(name)).Cursor()
 					k, v := cur.First()
 					if back {
 						k, v = cur.Last()
 					}
 					n := 0
-					err = tr.each(name, back, func(e Element) (bool, error) {
+					err := d.t.each(name, back, func(e Element) (bool, error) {
 						got, err := e.Value()
 						if err != nil {
 							return false, err
@@ -98,7 +97,7 @@ func TestTreeReadsAsBolt(t *testing.T) {
 			}
 			return nil
 		})
-		if err := errors.Join(err, l.Release()); err != nil {
+		if err := errors.Join(err, bolt.Close(), d.Close()); err != nil {
 			t.Error(err)
 		}
 	}

@@ -34,11 +34,6 @@ import (
 // site are this member's own peer URLs, as far as they are known (failover.Survey).
 func Read(lock *Lock, log *walsurgery.Log, termAt uint64, site ...string) (failover.Data, error) {
 	db, err := readDatabase(lock)
-	// The path must name what was read: a member directory that was exchanged meanwhile
-	// belongs to another log.
-	if verr := lock.Verify(); verr != nil && !errors.Is(err, ErrLockLost) {
-		err = fmt.Errorf("%w: %w", ErrLockLost, errors.Join(verr, err))
-	}
 	switch {
 	case errors.Is(err, ErrLockLost):
 		return failover.Data{Problem: failover.LockFailed}, err

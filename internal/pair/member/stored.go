@@ -41,32 +41,32 @@ func OnlyEver(dataDir string, id uint64, now time.Time) (only, inUse bool, err e
 
 // stored reads as much of the database as read does, as of one transaction.
 func stored(dataDir string, read func(*database, *tree) error) (db database, err error) {
-	for range storedAttempts {
-		var again bool
-		db, again, err = tryStored(DBPath(dataDir), read)
-		if !again {
-			break
-		}
-	}
-	return db, err
-}
-
-func tryStored(path string,
-	read func(*database, *tree) error) (db database, again bool, err error) {
-	d, err := OpenDB(path)
+	d, err := OpenDB(DBPath(dataDir))
 	if err != nil {
-		return db, false, err
+		return db, err
 	}
 	defer d.Close()
-	d.t.visitsLeft = 8 * d.t.pages
-	err = read(&db, d.t)
-	now := DBFile{path: path, f: d.f}
-	if nerr := now.open(); nerr != nil || now.tx != d.tx {
-		return database{}, true,
-			fmt.Errorf("read database %s: %w", path, ErrBusy)
-	}
+	err = d.readConsistently(storedAttempts, func() error {
+		db = database{}
+		return read(&db, d.t)
+	})
 	if err != nil {
-		return database{}, false, d.damaged(err)
+		return database{}, err
 	}
-	return db, false, nil
+	return db, nil
+}
+
+// readConsistently repeats read until no transaction was committed while it ran.
+func (d *DBFile) readConsistently(attempts int, read func() error) error {
+	for range attempts {
+		if err := d.open(); err != nil {
+			return damaged(d.f.Name(), err)
+		}
+		tx := d.tx
+		err := read()
+		if d.open() == nil && d.tx == tx {
+			return damaged(d.f.Name(), err)
+		}
+	}
+	return fmt.Errorf("read database %s: %w", d.f.Name(), ErrBusy)
 }
