@@ -7,14 +7,12 @@ import (
 	"fmt"
 	"math"
 	"net/http"
-	"net/http/httptrace"
 	"net/url"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"twok/arbiter"
+	"twok/arbiter/internal/once"
 	"twok/internal/kube"
 )
 
@@ -27,63 +25,7 @@ type answer struct {
 	outcome
 	body    []byte
 	bodyErr error
-	cached  string // the Age header
 	header  http.Header
-}
-
-var (
-	errSecondRequest = errors.New("a second request in one call was stopped")
-	errGivenUp       = errors.New("the credentials arrived after the call had ended")
-)
-
-// gate is the innermost round tripper: it sends one request, once, and not after
-// the call was given up.
-type gate struct {
-	sender    *arbiter.Sender
-	transport *http.Transport
-	connected atomic.Bool
-
-	mu      sync.Mutex
-	entered bool
-	closed  bool
-	resp    *http.Response
-	err     error
-	done    chan struct{} // closed when the transport has answered
-}
-
-func newGate(s *arbiter.Sender, t *http.Transport) *gate {
-	return &gate{sender: s, transport: t, done: make(chan struct{})}
-}
-
-func (g *gate) RoundTrip(req *http.Request) (*http.Response, error) {
-	g.mu.Lock()
-	entered := g.entered
-	closed := g.closed
-	g.entered = true
-	g.mu.Unlock()
-	switch {
-	case closed:
-		return nil, errGivenUp
-	case entered:
-		return nil, errSecondRequest
-	}
-	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { g.connected.Store(true) }}
-	req = req.WithContext(httptrace.WithClientTrace(req.Context(), trace))
-	req.GetBody = nil // nothing to replay
-	g.resp, g.err = g.sender.RoundTrip(g.transport, req)
-	close(g.done)
-	return g.resp, g.err
-}
-
-// close keeps any later request from being sent. It returns false if a request has already entered.
-func (g *gate) close() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.entered {
-		return false
-	}
-	g.closed = true
-	return true
 }
 
 // send makes one request and classifies what came of it.
@@ -111,8 +53,8 @@ func (r *Register) exchange(ctx context.Context, a *answer, body []byte) {
 		a.err = err
 		return
 	}
-	g := newGate(&r.sender, oneRequest(acc))
-	rt, err := acc.RoundTripper(g)
+	trip := once.New(&r.sender, once.Transport(acc.Transport())) // R1
+	rt, err := acc.RoundTripper(trip)
 	if err != nil {
 		<-r.slots
 		a.err = err
@@ -131,33 +73,29 @@ func (r *Register) exchange(ctx context.Context, a *answer, body []byte) {
 		<-r.slots
 	}()
 	select {
-	case <-g.done:
+	case <-trip.Done():
 	case err := <-outer:
-		if g.close() { // the transport was not asked: no credentials
+		if trip.Close() { // the transport was not asked: no credentials
 			a.err = err
 			return
 		}
 	case <-ctx.Done():
-		if g.close() {
+		if trip.Close() {
 			a.err = fmt.Errorf("waiting for the credential plugin (%w): %w",
 				arbiter.ErrPending, ctx.Err())
 			return
 		}
 	}
-	<-g.done // the transport obeys the context
+	<-trip.Done() // the transport obeys the context
+	sent := trip.Outcome()
 	a.entered = true
-	a.connected = g.connected.Load()
-	a.err = g.err
-	if g.err != nil {
-		if ctx.Err() != nil && !errors.Is(g.err, ctx.Err()) {
-			a.err = fmt.Errorf("%w: %w", ctx.Err(), g.err)
-		}
-		return
+	a.connected = sent.Connected
+	a.err = sent.Err
+	if sent.Err == nil {
+		a.code = sent.Response.StatusCode
+		a.header = sent.Response.Header
+		a.body, a.bodyErr = kube.ReadBody(sent.Response, maxBody)
 	}
-	a.code = g.resp.StatusCode
-	a.header = g.resp.Header
-	a.cached = g.resp.Header.Get("Age")
-	a.body, a.bodyErr = kube.ReadBody(g.resp, maxBody)
 }
 
 // access loads the kubeconfig again, and fails if it names another server than at first.
@@ -230,18 +168,8 @@ func (a answer) describe(c classification) error {
 }
 
 func (a answer) refuseCached() error {
-	if a.cached != "" {
-		return fmt.Errorf("a cache answered (Age: %s); the API server must be reached directly", a.cached)
+	if age := a.header.Get("Age"); age != "" {
+		return fmt.Errorf("a cache answered (Age: %s); the API server must be reached directly", age)
 	}
 	return nil
-}
-
-// oneRequest is a transport for one request, because on a fresh connection net/http never sends a
-// request again (R1).
-func oneRequest(a kube.Access) *http.Transport {
-	t := a.Transport()
-	t.DisableKeepAlives = true
-	t.Protocols = new(http.Protocols)
-	t.Protocols.SetHTTP1(true)
-	return t
 }

@@ -1,13 +1,12 @@
 package configmap
 
 import (
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"net/http"
 	"strings"
 
 	"twok/arbiter"
+	"twok/arbiter/internal/once"
 	"twok/internal/kube"
 )
 
@@ -134,25 +133,20 @@ func classify(o outcome) classification {
 
 // classifyTransportError classifies a request without an answer.
 func classifyTransportError(o outcome) classification {
-	var unverified *tls.CertificateVerificationError
-	var unknownCA x509.UnknownAuthorityError
-	var record tls.RecordHeaderError
-	var cfg *kube.ConfigError
-	switch {
-	case errors.As(o.err, &cfg):
-		return classification{class: arbiter.ErrMisconfigured}
-	case o.connected && o.method != get:
-		return classification{class: arbiter.ErrUnknown}
-	case errors.As(o.err, &unverified), errors.As(o.err, &unknownCA):
-		return misconfigured("check the API server's certificate, its dates and names, " +
-			"and certificate-authority in the kubeconfig")
-	case errors.As(o.err, &record):
-		return misconfigured("the server does not use TLS; " +
-			"use http:// in the kubeconfig if that is intended")
-	case !o.entered && o.err != nil && strings.Contains(o.err.Error(), "getting credentials"):
-		// The plugin's error is text only: a program that is missing looks like one that failed.
-		return classification{class: arbiter.ErrUnavailable,
-			remedy: "the credential plugin of the kubeconfig failed; run it manually"}
+	if _, ok := errors.AsType[*kube.ConfigError](o.err); ok {
+		return misconfigured("")
 	}
-	return classification{class: arbiter.ErrUnavailable}
+	remedy, class := remedies.Classify(o.method != get, o.connected, o.err)
+	// The plugin's error is text only: a program that is missing looks like one that failed.
+	if class == arbiter.ErrUnavailable && !o.entered && o.err != nil &&
+		strings.Contains(o.err.Error(), "getting credentials") {
+		remedy = "the credential plugin of the kubeconfig failed; run it manually"
+	}
+	return classification{class: class, remedy: remedy}
+}
+
+var remedies = once.Remedies{
+	Certificate: "check the API server's certificate, its dates and names, " +
+		"and certificate-authority in the kubeconfig",
+	NoTLS: "the server does not use TLS; use http:// in the kubeconfig if that is intended",
 }

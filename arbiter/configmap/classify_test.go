@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"twok/arbiter"
+	"twok/arbiter/internal/once"
 	"twok/internal/kube"
 	"twok/testing/lab"
 )
@@ -331,29 +332,29 @@ func TestSecondRequestIsStopped(t *testing.T) {
 	var n atomic.Int64
 	hs := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { n.Add(1) }))
 	defer hs.Close()
-	try := func(g *gate) error {
+	try := func(trip *once.Trip) error {
 		req, err := http.NewRequestWithContext(t.Context(), patch, hs.URL, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		resp, err := g.RoundTrip(req)
+		resp, err := trip.RoundTrip(req)
 		if err == nil {
 			resp.Body.Close()
 		}
 		return err
 	}
-	g := newGate(new(arbiter.Sender), &http.Transport{})
-	if err := errors.Join(try(g)); err != nil || g.close() {
+	trip := once.New(new(arbiter.Sender), once.Transport(&http.Transport{}))
+	if err := try(trip); err != nil || trip.Close() {
 		t.Errorf("%v, or closed after a request", err)
 	}
-	if err := try(g); !errors.Is(err, errSecondRequest) {
+	if err := try(trip); err == nil || !strings.Contains(err.Error(), "second request") {
 		t.Errorf("a second request: %v", err)
 	}
-	g = newGate(new(arbiter.Sender), &http.Transport{})
-	if !g.close() {
+	trip = once.New(new(arbiter.Sender), once.Transport(&http.Transport{}))
+	if !trip.Close() {
 		t.Error("not closed")
 	}
-	if err := try(g); !errors.Is(err, errGivenUp) || n.Load() != 1 {
+	if err := try(trip); err == nil || n.Load() != 1 {
 		t.Errorf("after the end: %v, %d requests", err, n.Load())
 	}
 }

@@ -11,13 +11,13 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptrace"
 	"net/url"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"twok/arbiter"
+	"twok/arbiter/internal/once"
 	"twok/internal/connect"
 )
 
@@ -125,14 +125,7 @@ func (cfg Config) tlsFor(host string) *tls.Config {
 
 // transport serves one request. It follows no redirect.
 func (r *Register) transport() *http.Transport {
-	t := &http.Transport{
-		// R1: with a fresh connection for each request net/http never resends.
-		DisableKeepAlives:      true,
-		DisableCompression:     true, // gzip makes ETags weak
-		Protocols:              new(http.Protocols),
-		MaxResponseHeaderBytes: 64 << 10,
-	}
-	t.Protocols.SetHTTP1(true)
+	t := once.Transport(&http.Transport{})
 	if r.secure != nil {
 		t.TLSClientConfig = r.secure()
 	}
@@ -197,23 +190,22 @@ func (r *Register) Read(ctx context.Context) ([]byte, arbiter.Version, error) {
 			r.shown, class, fmt.Errorf(format, args...))
 	}
 	if err != nil {
-		remedy, class := transportClass(false, a.connected, err)
-		if class == arbiter.ErrUnavailable && !a.connected && r.hint != "" {
+		remedy, class := transportClass(false, a.Connected, err)
+		if class == arbiter.ErrUnavailable && !a.Connected && r.hint != "" {
 			remedy += "; " + r.hint
 		}
 		return fail(class, "%w%s", err, remedy)
 	}
 	switch class := readClass(a.status); {
 	case a.status == http.StatusNotFound || a.status == http.StatusGone:
-		if a.header.Get("Age") != "" {
-			return fail(arbiter.ErrMisconfigured,
-				"a cache answered (Age: %s); the store must be reached directly", a.header.Get("Age"))
+		if err := once.RefuseCached(a.header); err != nil {
+			return fail(arbiter.ErrMisconfigured, "%w", err)
 		}
 		return nil, arbiter.Absent, nil
 	case class != nil:
 		return fail(class, "%w", a.refusal())
 	}
-	if err := a.trustworthy(); err != nil {
+	if err := once.CheckValue(a.Response); err != nil { // R3
 		return fail(arbiter.ErrMisconfigured, "%w", err)
 	}
 	if a.bodyErr != nil {
@@ -262,8 +254,8 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 		h.Set("Content-Type", "application/json")
 	})
 	if err != nil {
-		remedy, class := transportClass(true, a.connected, err)
-		if !a.connected {
+		remedy, class := transportClass(true, a.Connected, err)
+		if !a.Connected {
 			err = fmt.Errorf("nothing was sent: %w", err)
 		}
 		return fail(class, "%w%s", err, remedy)
@@ -306,31 +298,25 @@ func (r *Register) directory() string {
 
 // answer is what came back for one request.
 type answer struct {
-	method    string
-	connected bool // a connection was handed to the request: bytes may have left
-	status    int
-	header    http.Header
-	body      []byte
-	bodyErr   error
-	length    int64
-	chunked   bool
-	pasted    bool // the secret that was sent has quotes, or the word Bearer
+	once.Outcome
+	method  string
+	status  int
+	header  http.Header
+	body    []byte
+	bodyErr error
+	pasted  bool // the secret that was sent has quotes, or the word Bearer
 }
 
-// do sends one request. After an error only answer.connected is meaningful.
+// do sends one request. After an error only answer.Connected is meaningful.
 func (r *Register) do(ctx context.Context, method string, body []byte,
 	set func(http.Header)) (answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	a := answer{method: method}
-	var connected atomic.Bool
-	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
-	traced := httptrace.WithClientTrace(ctx, trace)
-	req, err := http.NewRequestWithContext(traced, method, r.url, bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, method, r.url, bytes.NewReader(body))
 	if err != nil {
 		return a, err
 	}
-	req.GetBody = nil // R1: nothing to replay
 	if method == http.MethodGet {
 		req.Body, req.ContentLength = nil, 0
 	}
@@ -344,37 +330,16 @@ func (r *Register) do(ctx context.Context, method string, body []byte,
 		_, secret := credentials(value)
 		a.pasted = bare(secret) != secret
 	}
-	resp, err := r.sender.RoundTrip(r.transport(), req)
+	trip := once.New(&r.sender, r.transport()) // R1
+	resp, err := trip.RoundTrip(req)
+	a.Outcome = trip.Outcome()
 	if err != nil {
-		a.connected = connected.Load()
-		if ctx.Err() != nil && !errors.Is(err, ctx.Err()) {
-			err = fmt.Errorf("%w: %w", ctx.Err(), err)
-		}
 		return a, err
 	}
 	defer resp.Body.Close()
-	a.status, a.header, a.length = resp.StatusCode, resp.Header, resp.ContentLength
-	a.chunked = len(resp.TransferEncoding) > 0
+	a.status, a.header = resp.StatusCode, resp.Header
 	a.body, a.bodyErr = io.ReadAll(io.LimitReader(resp.Body, MaxValue+1))
 	return a, nil
-}
-
-// trustworthy checks R3 on a 200 to a GET.
-func (a answer) trustworthy() error {
-	if age := a.header.Get("Age"); age != "" {
-		return fmt.Errorf("a cache answered (Age: %s); the store must be reached directly", age)
-	}
-	if a.length < 0 && !a.chunked {
-		return errors.New("the reply has no length; a truncated one would look complete")
-	}
-	tags := a.header.Values("ETag")
-	if len(tags) != 1 {
-		return fmt.Errorf("the reply has %d ETags; the store must send one strong ETag", len(tags))
-	}
-	if err := arbiter.StrongETag(tags[0]); err != nil {
-		return fmt.Errorf("ETag %.80s: %w; compare-and-swap needs a strong one", tags[0], err)
-	}
-	return nil
 }
 
 // refusal is the error for a status that is no success.

@@ -1,12 +1,12 @@
 package httpcas
 
 import (
-	"crypto/tls"
 	"errors"
 	"net/http"
 	"strings"
 
 	"twok/arbiter"
+	"twok/arbiter/internal/once"
 )
 
 // putClass maps the status of a PUT to a class; nil is applied. The table is in
@@ -70,22 +70,18 @@ func (e *authError) Unwrap() error { return e.err }
 // transportClass maps an exchange without an answer, and says what to do.
 func transportClass(put, connected bool, err error) (remedy string, class error) {
 	var auth *authError
-	var unverified *tls.CertificateVerificationError
-	var record tls.RecordHeaderError
 	switch {
 	case errors.As(err, &auth):
 		return "", arbiter.ErrMisconfigured
 	case clientCertificateRefused(err):
 		return "; the server refused the client certificate: check it and its dates", arbiter.ErrForbidden
-	case put && connected: // R4
-		return "", arbiter.ErrUnknown
-	case errors.As(err, &unverified):
-		return "; check the server's certificate, its dates and names, and TWOK_ARBITER_CA_FILE",
-			arbiter.ErrMisconfigured
-	case errors.As(err, &record):
-		return "; the server does not use TLS: use http:// if that is intended", arbiter.ErrMisconfigured
 	}
-	return "", arbiter.ErrUnavailable
+	return remedies.Classify(put, connected, err) // R4
+}
+
+var remedies = once.Remedies{
+	Certificate: "; check the server's certificate, its dates and names, and TWOK_ARBITER_CA_FILE",
+	NoTLS:       "; the server does not use TLS: use http:// if that is intended",
 }
 
 // clientCertificateRefused says whether err is a TLS alert about the client's certificate. A server

@@ -2,8 +2,6 @@ package s3
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"net/http"
 	"strings"
@@ -11,17 +9,17 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"twok/arbiter"
+	"twok/arbiter/internal/once"
 )
 
 // outcome is what came of one request, as far as it is known.
 type outcome struct {
-	put       bool
-	ifMatch   bool   // the PUT had If-Match
-	requests  int    // that left the SDK: 0 or 1
-	connected bool   // a connection was handed to it
-	status    int    // 0: no answer
-	code      string // S3's
-	err       error  // the SDK's or the transport's
+	once.Outcome
+	put     bool
+	ifMatch bool   // the PUT had If-Match
+	status  int    // 0: no answer
+	code    string // S3's
+	err     error  // the SDK's or the transport's
 }
 
 // result is what an outcome means. A nil class means applied, or a value.
@@ -142,21 +140,17 @@ func classify(o outcome) result {
 
 // transport classifies a request without an answer.
 func transport(o outcome) result {
-	var unverified *tls.CertificateVerificationError
-	var unknownCA x509.UnknownAuthorityError
-	var record tls.RecordHeaderError
-	switch {
-	case o.connected && o.put:
-		return result{class: arbiter.ErrUnknown}
-	case errors.As(o.err, &unverified), errors.As(o.err, &unknownCA):
-		return misconfigured("check the store's certificate, its dates and names, and AWS_CA_BUNDLE")
-	case errors.As(o.err, &record):
-		return misconfigured("the endpoint does not use TLS; use endpoint=http://… if that is intended")
-	case o.requests == 0 && failedLocally(o.err):
+	remedy, class := remedies.Classify(o.put, o.Connected, o.err)
+	if class == arbiter.ErrUnavailable && !o.Entered && failedLocally(o.err) {
 		return misconfigured("provide AWS credentials: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, " +
 			"AWS_PROFILE, a web identity, or an instance role")
 	}
-	return result{class: arbiter.ErrUnavailable}
+	return result{class: class, remedy: remedy}
+}
+
+var remedies = once.Remedies{
+	Certificate: "check the store's certificate, its dates and names, and AWS_CA_BUNDLE",
+	NoTLS:       "the endpoint does not use TLS; use endpoint=http://… if that is intended",
 }
 
 // failedLocally says whether the SDK failed for a reason on this machine before it sent anything. A

@@ -358,15 +358,15 @@ func TestSecondRequestIsStopped(t *testing.T) {
 	var n atomic.Int64
 	hs := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { n.Add(1) }))
 	defer hs.Close()
-	h := newHTTPClient(nil)
-	ctx, _ := withCall(t.Context(), new(arbiter.Sender))
+	r := Register{sender: new(arbiter.Sender), transport: newTransport(nil)}
+	ctx, _ := r.newCall(t.Context())
 	for i := range 3 {
 		req, err := http.NewRequestWithContext(ctx, "PUT", hs.URL, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		resp, err := h.Do(req)
-		if (err == nil) != (i == 0) || i > 0 && !errors.Is(err, errSecondRequest) {
+		resp, err := httpClient{}.Do(req)
+		if (err == nil) != (i == 0) || i > 0 && !strings.Contains(err.Error(), "second request") {
 			t.Errorf("request %d: %v", i, err)
 		}
 		if err == nil {

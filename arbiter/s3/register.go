@@ -23,6 +23,7 @@ import (
 	"github.com/aws/smithy-go/logging"
 
 	"twok/arbiter"
+	"twok/arbiter/internal/once"
 )
 
 const (
@@ -57,6 +58,7 @@ type Register struct {
 	timeout            time.Duration
 	client             *awss3.Client
 	sender             *arbiter.Sender
+	transport          *http.Transport
 	keeper             *keeper                      // is notified of refusals; may be nil
 	lastRead           *atomic.Pointer[http.Header] // came with the last value, for Advice
 
@@ -93,6 +95,7 @@ func New(cfg Config) (*Register, error) {
 	if cfg.Region == "" {
 		return fail("no region: add ?region=…, or set AWS_REGION")
 	}
+	r.transport = newTransport(chain.HTTPClient)
 	r.keeper = &keeper{chain: chain.Credentials}
 	if cfg.credentials != nil {
 		r.keeper.chain = cfg.credentials
@@ -103,7 +106,7 @@ func New(cfg Config) (*Register, error) {
 			o.BaseEndpoint = aws.String(cfg.Endpoint)
 		}
 		o.Credentials = r.keeper
-		o.HTTPClient = newHTTPClient(chain.HTTPClient)
+		o.HTTPClient = httpClient{}
 		o.HTTPSignerV4 = signer{}
 		o.Retryer, o.RetryMaxAttempts = aws.NopRetryer{}, 0                       // R1
 		o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired // R6
@@ -202,17 +205,16 @@ func (r *Register) get(ctx context.Context) (value []byte, tag string, err error
 	fail := func(class error, format string, args ...any) ([]byte, string, error) {
 		return nil, "", fmt.Errorf("%w: %w", class, fmt.Errorf(format, args...))
 	}
-	ctx, c := withCall(ctx, r.sender)
+	ctx, c := r.newCall(ctx)
 	out, err := r.client.GetObject(ctx, &awss3.GetObjectInput{Bucket: &r.bucket, Key: &r.key})
 	if err == nil {
 		defer out.Body.Close()
 	}
 	header := c.header()
 	v := classify(c.outcome(false, false, err))
-	switch {
-	case (v.class == nil || v.absent) && header.Get("Age") != "":
-		return fail(arbiter.ErrMisconfigured,
-			"a cache answered (Age: %s); the store must be reached directly", header.Get("Age"))
+	switch cached := once.RefuseCached(header); {
+	case v.class == nil && cached != nil:
+		return fail(arbiter.ErrMisconfigured, "%w", cached)
 	case v.absent:
 		return nil, "", nil
 	case v.class == nil && err != nil: // 200, but the SDK could not read the answer
@@ -220,7 +222,7 @@ func (r *Register) get(ctx context.Context) (value []byte, tag string, err error
 	case v.class != nil:
 		return fail(v.class, "%w", r.refusal(ctx, c, v, err))
 	}
-	if err := trustworthy(c); err != nil {
+	if err := once.CheckValue(c.Outcome().Response); err != nil { // R3
 		return fail(arbiter.ErrMisconfigured, "%w", err)
 	}
 	value, err = io.ReadAll(io.LimitReader(out.Body, MaxValue+1))
@@ -260,7 +262,7 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 	} else {
 		in.IfNoneMatch = aws.String("*")
 	}
-	ctx, c := withCall(ctx, r.sender)
+	ctx, c := r.newCall(ctx)
 	_, err := r.client.PutObject(ctx, in)
 	o := c.outcome(true, prev.Exists(), err)
 	if o.status == http.StatusNotModified {
@@ -277,7 +279,7 @@ func (r *Register) CompareAndSwap(ctx context.Context, prev arbiter.Version, nex
 }
 
 // refusal describes a request that failed, and notes what the next call has to do differently.
-func (r *Register) refusal(ctx context.Context, c *call, v result, err error) error {
+func (r *Register) refusal(ctx context.Context, c call, v result, err error) error {
 	o := c.outcome(false, false, err)
 	err = describe(ctx, c, v, err)
 	switch {
@@ -291,29 +293,13 @@ func (r *Register) refusal(ctx context.Context, c *call, v result, err error) er
 	return arbiter.Throttle(err, o.status, c.header())
 }
 
-// trustworthy checks R3 on a 200 to a GET.
-func trustworthy(c *call) error {
-	resp := c.response()
-	if resp.ContentLength < 0 && len(resp.TransferEncoding) == 0 {
-		return errors.New("the reply has no length; a truncated one would look complete")
-	}
-	tags := resp.Header.Values("ETag")
-	if len(tags) != 1 {
-		return fmt.Errorf("the reply has %d ETags; the store must send one strong ETag", len(tags))
-	}
-	if err := arbiter.StrongETag(tags[0]); err != nil {
-		return fmt.Errorf("ETag %.80s: %w; compare-and-swap needs a strong one", tags[0], err)
-	}
-	return nil
-}
-
 // describe says what happened and what to do, and has the context's end in its chain.
-func describe(ctx context.Context, c *call, v result, err error) error {
+func describe(ctx context.Context, c call, v result, err error) error {
 	o := c.outcome(false, false, err)
-	err = c.cause(err)
+	err = cmp.Or(o.Err, err) // after the context's end the SDK drops the transport's error
 	var text string
 	switch {
-	case o.status == 0 && o.connected:
+	case o.status == 0 && o.Connected:
 		text = "no answer"
 	case o.status == 0:
 		text = "nothing was sent"

@@ -9,11 +9,10 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptrace"
-	"sync/atomic"
 	"time"
 
 	"twok/arbiter"
+	"twok/arbiter/internal/once"
 	"twok/internal/connect"
 )
 
@@ -39,14 +38,7 @@ type Client struct {
 
 // Transport serves one request, with the CAs as they are now.
 func (c *Client) Transport() *http.Transport {
-	t := &http.Transport{
-		DisableKeepAlives:      true,
-		DisableCompression:     true,
-		Protocols:              new(http.Protocols),
-		MaxResponseHeaderBytes: 64 << 10,
-		TLSClientConfig:        &tls.Config{MinVersion: tls.VersionTLS12},
-	}
-	t.Protocols.SetHTTP1(true)
+	t := once.Transport(&http.Transport{TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12}})
 	if c.Roots != nil {
 		t.TLSClientConfig.RootCAs = c.Roots()
 	}
@@ -56,15 +48,14 @@ func (c *Client) Transport() *http.Transport {
 
 // Do sends req once, with this body. An error has a class, and says that no whole answer came.
 func (c *Client) Do(ctx context.Context, req *http.Request, body []byte) (Answer, error) {
-	var connected atomic.Bool
-	req = req.WithContext(httptrace.WithClientTrace(ctx,
-		&httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}))
-	req.Body, req.GetBody, req.ContentLength = nil, nil, int64(len(body))
+	req = req.WithContext(ctx)
+	req.Body, req.ContentLength = nil, int64(len(body))
 	if len(body) > 0 {
 		req.Body = io.NopCloser(bytes.NewReader(body))
 	}
 	a := Answer{method: req.Method}
-	resp, err := c.sender.RoundTrip(c.Transport(), req)
+	trip := once.New(&c.sender, c.Transport())
+	resp, err := trip.RoundTrip(req)
 	if err == nil {
 		defer resp.Body.Close()
 		a.Status, a.Header = resp.StatusCode, resp.Header
@@ -77,19 +68,17 @@ func (c *Client) Do(ctx context.Context, req *http.Request, body []byte) (Answer
 	if ctx.Err() != nil && !errors.Is(err, ctx.Err()) {
 		err = fmt.Errorf("%w: %w", ctx.Err(), err)
 	}
-	if connected.Load() {
+	if trip.Outcome().Connected {
 		return a, Errorf(a.inDoubt(), "%s got no complete response: %w", a.method, err)
 	}
-	return a, notConnected(err)
+	if remedy, class := remedies.Classify(false, false, err); remedy != "" {
+		return a, Errorf(class, "%w; %s", err, remedy)
+	}
+	return a, Errorf(arbiter.ErrUnavailable, "nothing was sent: %w", err)
 }
 
-func notConnected(err error) error {
-	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return Errorf(arbiter.ErrMisconfigured, "%w; check this machine's clock and CAs; "+
-			"TWOK_ARBITER_CA_FILE, if it is set, replaces those CAs", err)
-	}
-	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
-		return Errorf(arbiter.ErrMisconfigured, "%w; the endpoint does not use TLS", err)
-	}
-	return Errorf(arbiter.ErrUnavailable, "nothing was sent: %w", err)
+var remedies = once.Remedies{
+	Certificate: "check this machine's clock and CAs; " +
+		"TWOK_ARBITER_CA_FILE, if it is set, replaces those CAs",
+	NoTLS: "the endpoint does not use TLS",
 }
