@@ -9,12 +9,13 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"twok/arbiter"
-	"twok/internal/kube"
 )
 
 // object is the ConfigMap of a register.
-type object kube.ConfigMap
+type object corev1.ConfigMap
 
 // decode checks that a whole answer is this ConfigMap in a usable version.
 func (r *Register) decode(a answer) (object, error) {
@@ -26,7 +27,7 @@ func (r *Register) decode(a answer) (object, error) {
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
 		return o, errors.New("the response has extra data after the ConfigMap; " + checkServer)
 	}
-	m := o.Meta
+	m := o.ObjectMeta
 	switch {
 	case o.Kind != "ConfigMap", o.APIVersion != "v1", m.Namespace != r.namespace, m.Name != r.name:
 		return o, fmt.Errorf("the response is %.40q %.40q %.80q in %.80q; "+checkServer,
@@ -34,7 +35,7 @@ func (r *Register) decode(a answer) (object, error) {
 	case !decimal(m.ResourceVersion):
 		return o, fmt.Errorf("resourceVersion %.40q is not a positive number; compare-and-swap needs one",
 			m.ResourceVersion)
-	case !validUID(m.UID):
+	case !validUID(string(m.UID)):
 		return o, fmt.Errorf("UID %.80q is not valid", m.UID)
 	}
 	return o, nil
@@ -54,7 +55,7 @@ func (o object) value(key string) (value []byte, ok bool) {
 
 // version names the object by its UID too.
 func (o object) version() arbiter.Version {
-	return arbiter.At(o.Meta.ResourceVersion + "@" + o.Meta.UID)
+	return arbiter.At(o.ResourceVersion + "@" + string(o.UID))
 }
 
 // split is the reverse of version. ok is false for a tag that no read can have given (R2).

@@ -144,10 +144,10 @@ func (r *Register) get(ctx context.Context) (o object, exists bool, err error) {
 	if err != nil {
 		return o, false, fmt.Errorf("%w: %w", arbiter.ErrMisconfigured, err)
 	}
-	if o.Meta.Deleted != "" {
-		return o, false, fmt.Errorf("%w: the ConfigMap is being deleted (since %.40s) and is waiting "+
+	if o.DeletionTimestamp != nil {
+		return o, false, fmt.Errorf("%w: the ConfigMap is being deleted (since %s) and is waiting "+
 			"for its finalizers; let the deletion finish, or use another name",
-			arbiter.ErrMisconfigured, o.Meta.Deleted)
+			arbiter.ErrMisconfigured, o.DeletionTimestamp.UTC().Format(time.RFC3339))
 	}
 	return o, true, nil
 }
@@ -185,7 +185,7 @@ func (r *Register) swap(ctx context.Context, prev arbiter.Version, next []byte) 
 	if _, ok := o.value(r.key); ok {
 		return fmt.Errorf("%w: there is a value at version %s", arbiter.ErrConflict, o.version().Tag())
 	}
-	return r.write(ctx, patch, o.Meta.ResourceVersion, o.Meta.UID, next)
+	return r.write(ctx, patch, o.ResourceVersion, string(o.UID), next)
 }
 
 // write makes the one write of a call.

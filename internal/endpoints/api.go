@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"twok/internal/kube"
 )
 
@@ -107,7 +109,7 @@ func (c *client) slicesInService(ctx context.Context) ([]slice, error) {
 }
 
 // encode returns the object's kind, its metadata, the path of its collection, and its JSON.
-func (w write) encode() (kind string, m kube.Meta, path string, body []byte, err error) {
+func (w write) encode() (kind string, m metav1.ObjectMeta, path string, body []byte, err error) {
 	if w.slice != nil {
 		body, err = json.Marshal(w.slice)
 		return w.slice.Kind, w.slice.Meta, slicesPath, body, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 )
 
@@ -13,17 +14,7 @@ import (
 
 const calicoDaemonSets = "/apis/apps/v1/namespaces/calico-system/daemonsets"
 
-type daemonSet struct {
-	Spec struct {
-		Template struct {
-			Spec struct {
-				InitContainers []corev1.Container `json:"initContainers"`
-			} `json:"spec"`
-		} `json:"template"`
-	} `json:"spec"`
-}
-
-func (d daemonSet) holdsTheSlices() bool {
+func holdsTheSlices(d *appsv1.DaemonSet) bool {
 	return slices.ContainsFunc(d.Spec.Template.Spec.InitContainers, func(c corev1.Container) bool {
 		return slices.ContainsFunc(c.Env,
 			func(v corev1.EnvVar) bool { return v.Name == "KUBERNETES_APISERVER_ENDPOINTS" })
@@ -32,8 +23,8 @@ func (d daemonSet) holdsTheSlices() bool {
 
 // calicoProblems has none for a publisher whose role is older than the rule for that DaemonSet.
 func (c *client) calicoProblems(ctx context.Context) ([]Problem, error) {
-	node, err := get[daemonSet](ctx, c, "DaemonSet", calicoDaemonSets, "calico-node")
-	if isForbidden(err) || err == nil && (node == nil || !node.holdsTheSlices()) {
+	node, err := get[appsv1.DaemonSet](ctx, c, "DaemonSet", calicoDaemonSets, "calico-node")
+	if isForbidden(err) || err == nil && (node == nil || !holdsTheSlices(node)) {
 		return nil, nil
 	}
 	if err != nil {

@@ -31,7 +31,7 @@ func (r *round) annotateDefaultVersion(version string) {
 	for _, s := range where(r.published, slice.ready) {
 		if s.Meta.Annotations[defaultVersionAnnotation] != version {
 			s = s.copy()
-			s.Meta.Annotate(defaultVersionAnnotation, version)
+			s.annotate(defaultVersionAnnotation, version)
 			r.addWrite(s, "the slice kubernetes has changed")
 		}
 	}

@@ -136,9 +136,9 @@ func (r *round) announce() {
 		return
 	}
 	want := r.ownSlice.copy()
-	want.Meta.Annotate(suspicionsAnnotation, strings.Join(r.unreached(), ","))
-	want.Meta.Annotate(nextPortAnnotation, r.nextPort())
-	want.Meta.Annotate(confirmedPortsAnnotation, strings.Join(r.confirmed(), ","))
+	want.annotate(suspicionsAnnotation, strings.Join(r.unreached(), ","))
+	want.annotate(nextPortAnnotation, r.nextPort())
+	want.annotate(confirmedPortsAnnotation, strings.Join(r.confirmed(), ","))
 	if !maps.Equal(want.Meta.Annotations, r.ownSlice.Meta.Annotations) {
 		r.addWrite(want, "it announces which addresses it reaches, or which port it wants")
 	}
@@ -214,7 +214,7 @@ func (r *round) publishReady(want slice, alreadyReady bool) {
 	if heartbeat {
 		// A counter that is no number counts as 0.
 		n, _ := strconv.ParseUint(want.Meta.Annotations[heartbeatAnnotation], 10, 64)
-		want.Meta.Annotate(heartbeatAnnotation, strconv.FormatUint(n+1, 10))
+		want.annotate(heartbeatAnnotation, strconv.FormatUint(n+1, 10))
 	}
 	r.addWrite(want, "%s", why)
 }
@@ -265,7 +265,7 @@ func (r *round) withdraw(old slice, why string) {
 	for _, s := range adopters {
 		s = s.withHints(assignment.hintsOf(s))
 		// The version makes the text new. A write that changes nothing would not count.
-		s.Meta.Annotate(adoptionAnnotation, name+" at version "+s.Meta.ResourceVersion)
+		s.annotate(adoptionAnnotation, name+" at version "+s.Meta.ResourceVersion)
 		r.addWrite(s, "it adopts the zones of %s", name)
 	}
 	r.addWrite(old.withReady(false), "%s", why)

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"twok/internal/kube"
 )
 
@@ -31,7 +33,7 @@ func (r *round) keepDefaultObjects() {
 	switch {
 	case !mayWrite || !r.defaultSliceRead:
 	case r.defaultSlice == nil:
-		missing := slice{Meta: kube.Meta{Name: serviceName}, AddressType: r.ownSlice.AddressType}
+		missing := slice{Meta: metav1.ObjectMeta{Name: serviceName}, AddressType: r.ownSlice.AddressType}
 		r.detach(missing, "it is missing")
 		r.keepLegacy()
 	case r.defaultSlice.inService(): // it was detached between the two reads
@@ -113,7 +115,7 @@ func (r *round) keepLegacy() {
 	if !r.legacyRead || len(addresses) == 0 {
 		return
 	}
-	have := kube.Endpoints{Meta: kube.Meta{Name: serviceName}}
+	have := kube.Endpoints{Meta: metav1.ObjectMeta{Name: serviceName}}
 	if r.legacy != nil {
 		have = *r.legacy
 	}

@@ -1,8 +1,11 @@
 package endpoints
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"twok/internal/kube"
 )
@@ -77,8 +80,14 @@ func https(number int) []kube.Port {
 }
 
 // writable returns metadata whose labels and annotations may be changed.
-func writable(m kube.Meta) kube.Meta {
-	m = m.Copy()
+func writable(m metav1.ObjectMeta) metav1.ObjectMeta {
+	labels := map[string]string{}
+	annotations := map[string]string{}
+	maps.Copy(labels, m.Labels)
+	maps.Copy(annotations, m.Annotations)
+	m.Labels = labels
+	m.Annotations = annotations
+	m.ManagedFields = nil // the API keeps them if a write has none
 	m.Namespace = namespace
 	return m
 }
@@ -90,6 +99,14 @@ func (s slice) copy() slice {
 	s.Meta = writable(s.Meta)
 	s.Endpoints = slices.Clone(s.Endpoints)
 	return s
+}
+
+// annotate sets an annotation of a copy, or removes it if the value is empty.
+func (s slice) annotate(key, value string) {
+	s.Meta.Annotations[key] = value
+	if value == "" {
+		delete(s.Meta.Annotations, key)
+	}
 }
 
 // managedByTwok says whether a publisher keeps the slice for its node.

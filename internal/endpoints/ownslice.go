@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"twok/internal/kube"
 )
 
@@ -140,7 +142,7 @@ func (r *round) apiserverPort() string {
 // desiredSlice returns this node's slice as the settings and the Node say. It is ready, and has the
 // hints that it had.
 func (r *round) desiredSlice(address netip.Addr, leaseName string) slice {
-	s := slice{Meta: kube.Meta{Name: sliceName(r.cfg.Node)}}.copy()
+	s := slice{Meta: metav1.ObjectMeta{Name: sliceName(r.cfg.Node)}}.copy()
 	e := kube.Endpoint{Addresses: []string{address.String()}, NodeName: r.cfg.Node}
 	e.Zone = cmp.Or(r.ownZone(), noZone)
 	if r.ownSlice != nil {
@@ -155,16 +157,16 @@ func (r *round) desiredSlice(address netip.Addr, leaseName string) slice {
 	s.Meta.Labels[serviceLabel] = serviceName
 	s.Meta.Labels[managerLabel] = manager
 	if r.node != nil {
-		s.Meta.Owners = []kube.Reference{
-			{APIVersion: "v1", Kind: "Node", Name: r.cfg.Node, UID: string(r.node.UID)}}
+		s.Meta.OwnerReferences = []metav1.OwnerReference{
+			{APIVersion: "v1", Kind: "Node", Name: r.cfg.Node, UID: r.node.UID}}
 	}
-	s.Meta.Annotate(leaseAnnotation, leaseName)
-	s.Meta.Annotate(portAnnotation, r.apiserverPort())
-	s.Meta.Annotate(zonesAnnotation, strings.Join(slices.Sorted(slices.Values(r.cfg.Zones)), ","))
-	s.Meta.Annotate(fallbackAnnotation, "")
+	s.annotate(leaseAnnotation, leaseName)
+	s.annotate(portAnnotation, r.apiserverPort())
+	s.annotate(zonesAnnotation, strings.Join(slices.Sorted(slices.Values(r.cfg.Zones)), ","))
+	s.annotate(fallbackAnnotation, "")
 	if r.cfg.Fallback {
-		s.Meta.Annotate(fallbackAnnotation, "true")
+		s.annotate(fallbackAnnotation, "true")
 	}
-	s.Meta.Annotate(defaultVersionAnnotation, r.defaultSliceVersion())
+	s.annotate(defaultVersionAnnotation, r.defaultSliceVersion())
 	return s.withReady(true)
 }

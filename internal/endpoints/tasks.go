@@ -115,7 +115,7 @@ func touchDefaultSlice(ctx context.Context, api *client, next string) (err error
 			return err
 		}
 		touched := defaultSlice.copy()
-		touched.Meta.Annotate(removingAnnotation, next)
+		touched.annotate(removingAnnotation, next)
 		if err = api.write(ctx, write{slice: &touched}); kube.StatusCode(err) != http.StatusConflict {
 			break
 		}

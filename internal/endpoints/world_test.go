@@ -181,7 +181,7 @@ func newWorld(t testing.TB, family string, machines ...string) *world {
 		if !given {
 			m.zone = m.cfg.Node
 		}
-		m.lease.Meta = kube.Meta{Name: "apiserver-" + m.cfg.Node, Labels: map[string]string{hostnameLabel: m.cfg.Node}}
+		m.lease.Meta = metav1.ObjectMeta{Name: "apiserver-" + m.cfg.Node, Labels: map[string]string{hostnameLabel: m.cfg.Node}}
 		m.lease.Spec.Renewed = "at the start"
 		w.machines = append(w.machines, m)
 	}

@@ -7,8 +7,9 @@
 //	forbidden := kube.StatusCode(err) == http.StatusForbidden
 //
 // [Load] reads the files each time, so a caller that loads again sees a rotated credential. The
-// generated clientset would make the program much larger, so this client takes any type. Nodes and
-// pods have those of k8s.io/api. The objects that twok writes whole are declared here.
+// generated clientset would make the program much larger, so this client takes any type. Objects
+// have the types of k8s.io/api. Those that twok writes whole are declared here, so that a field
+// which another program adds is no difference that twok would write again and again.
 //
 // Two callers send their requests themselves, and use only parts of this package:
 //

@@ -148,8 +148,8 @@ type DeleteOptions struct {
 }
 
 // OnlyThis spares another object that has taken the name.
-func OnlyThis(m Meta) (o DeleteOptions) {
-	o.Only.UID = m.UID
+func OnlyThis(m metav1.ObjectMeta) (o DeleteOptions) {
+	o.Only.UID = string(m.UID)
 	return o
 }
 
@@ -175,7 +175,7 @@ type MergePatch struct {
 }
 
 // PatchOf begins a patch that fails with a conflict if the object has changed.
-func PatchOf(m Meta) (p MergePatch) {
+func PatchOf(m metav1.ObjectMeta) (p MergePatch) {
 	p.Meta.ResourceVersion = m.ResourceVersion
 	return p
 }

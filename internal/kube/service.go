@@ -1,19 +1,13 @@
 package kube
 
-import "net/netip"
+import (
+	"net/netip"
 
-// Service gives an address to a set of endpoints.
-type Service struct {
-	Meta Meta `json:"metadata"`
-	Spec struct {
-		ClusterIP           string `json:"clusterIP"`
-		Ports               []Port `json:"ports"`
-		PublishNotReady     bool   `json:"publishNotReadyAddresses"`
-		TrafficDistribution string `json:"trafficDistribution"`
-	} `json:"spec"`
-}
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
 
-// Port is one of a Service, or of its endpoints.
+// Port is one of a Service's endpoints.
 type Port struct {
 	Name     string `json:"name"`
 	Port     int    `json:"port"`
@@ -23,22 +17,22 @@ type Port struct {
 // EndpointSlice has some endpoints of a Service. It lacks fields that Kubernetes' controller
 // writes, so a slice of that controller is changed by a patch.
 type EndpointSlice struct {
-	APIVersion  string     `json:"apiVersion"`
-	Kind        string     `json:"kind"`
-	Meta        Meta       `json:"metadata"`
-	AddressType string     `json:"addressType"`
-	Ports       []Port     `json:"ports"`
-	Endpoints   []Endpoint `json:"endpoints"`
+	APIVersion  string            `json:"apiVersion"`
+	Kind        string            `json:"kind"`
+	Meta        metav1.ObjectMeta `json:"metadata"`
+	AddressType string            `json:"addressType"`
+	Ports       []Port            `json:"ports"`
+	Endpoints   []Endpoint        `json:"endpoints"`
 }
 
 // Endpoint is one backend in an EndpointSlice.
 type Endpoint struct {
-	Addresses  []string           `json:"addresses"`
-	Conditions EndpointConditions `json:"conditions"`
-	NodeName   string             `json:"nodeName,omitempty"`
-	Zone       string             `json:"zone,omitempty"`
-	Target     Reference          `json:"targetRef,omitzero"`
-	Hints      Hints              `json:"hints,omitzero"`
+	Addresses  []string               `json:"addresses"`
+	Conditions EndpointConditions     `json:"conditions"`
+	NodeName   string                 `json:"nodeName,omitempty"`
+	Zone       string                 `json:"zone,omitempty"`
+	Target     corev1.ObjectReference `json:"targetRef,omitzero"`
+	Hints      Hints                  `json:"hints,omitzero"`
 }
 
 // EndpointConditions say whether an endpoint gets connections. Nil means true.
@@ -62,10 +56,10 @@ type Zone struct {
 
 // Endpoints is the older form of a Service's endpoints.
 type Endpoints struct {
-	APIVersion string   `json:"apiVersion"`
-	Kind       string   `json:"kind"`
-	Meta       Meta     `json:"metadata"`
-	Subsets    []Subset `json:"subsets"`
+	APIVersion string            `json:"apiVersion"`
+	Kind       string            `json:"kind"`
+	Meta       metav1.ObjectMeta `json:"metadata"`
+	Subsets    []Subset          `json:"subsets"`
 }
 
 // Subset has the ready addresses that share some ports.

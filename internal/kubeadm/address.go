@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/tools/clientcmd"
 	"sigs.k8s.io/yaml"
 
@@ -27,11 +28,6 @@ const (
 	configurationKey  = "ClusterConfiguration"
 	clusterInfoPath   = "/api/v1/namespaces/kube-public/configmaps/cluster-info"
 )
-
-type configMap struct {
-	Meta kube.Meta         `json:"metadata"`
-	Data map[string]string `json:"data"`
-}
 
 // planAddress has no undo, because a cluster works the same with any part of it.
 func (in *installer) planAddress(ctx context.Context) error {
@@ -125,7 +121,7 @@ func withPort(endpoint, defaultPort string) (host, whole string) {
 }
 
 func (in *installer) readEndpoint(ctx context.Context) (string, error) {
-	config, err := kube.Get[configMap](ctx, in.api.Client, kubeadmConfigPath)
+	config, err := kube.Get[corev1.ConfigMap](ctx, in.api.Client, kubeadmConfigPath)
 	if err != nil {
 		return "", err
 	}
@@ -134,15 +130,15 @@ func (in *installer) readEndpoint(ctx context.Context) (string, error) {
 
 func (in *installer) editConfigMap(ctx context.Context, path, key, value string,
 	edit func(text, value string) (string, error)) error {
-	config, err := kube.Get[configMap](ctx, in.api.Client, path)
+	config, err := kube.Get[corev1.ConfigMap](ctx, in.api.Client, path)
 	if err != nil {
 		return err
 	}
 	text, err := edit(config.Data[key], value)
 	if err != nil {
-		return fmt.Errorf("the ConfigMap %s: %w", config.Meta.Name, err)
+		return fmt.Errorf("the ConfigMap %s: %w", config.Name, err)
 	}
-	patch := kube.PatchOf(config.Meta)
+	patch := kube.PatchOf(config.ObjectMeta)
 	patch.Data = map[string]string{key: text}
 	return in.api.Patch(ctx, path, patch)
 }

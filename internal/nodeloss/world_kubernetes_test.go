@@ -174,7 +174,10 @@ func (w *world) removePods(chosen func(*corev1.Pod) bool) {
 }
 
 func annotateNode(n *corev1.Node, key, text string) {
-	kube.Meta{Annotations: n.Annotations}.Annotate(key, text)
+	n.Annotations[key] = text
+	if text == "" {
+		delete(n.Annotations, key)
+	}
 }
 
 func (w *world) setNodeReady(name string, status corev1.ConditionStatus) {

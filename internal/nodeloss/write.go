@@ -57,7 +57,7 @@ func notesPath(node string) string { return kube.NodePath(node) + "/status" }
 type writer struct {
 	ctx  context.Context
 	api  *kube.Client
-	read kube.Meta // the version of its object
+	read metav1.ObjectMeta // the version of its object
 }
 
 func (w writer) edit(path string, edits ...kube.Edit) error {
@@ -68,8 +68,9 @@ func (w writer) edit(path string, edits ...kube.Edit) error {
 // patch fails if a mutating webhook has undone the change. The act would be repeated without a
 // pause, and would keep all others from its object.
 func patch[T []kube.Edit | kube.MergePatch](w writer, path string, body T) error {
-	stored, err := kube.Exchange[kube.Object](w.ctx, w.api, http.MethodPatch, path, body)
-	if err == nil && stored.Meta.ResourceVersion == w.read.ResourceVersion {
+	stored, err := kube.Exchange[metav1.PartialObjectMetadata](w.ctx, w.api, http.MethodPatch,
+		path, body)
+	if err == nil && stored.ResourceVersion == w.read.ResourceVersion {
 		return errors.New("PATCH " + path + ": an admission controller reverted the change")
 	}
 	return err

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"twok/internal/kube"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 const (
@@ -88,15 +88,15 @@ func (p *prober) serviceClusterInfo(ctx context.Context, id identity) (clusterIn
 		return clusterInfo{}, err
 	}
 	p.serviceGone = a.status == http.StatusNotFound && (p.clusterReader.worked || p.serviceGone)
-	var service kube.Object
+	var service metav1.PartialObjectMetadata
 	err = json.Unmarshal(a.body, &service)
-	m := service.Meta
+	m := service.ObjectMeta
 	version, versionErr := strconv.ParseInt(cmp.Or(m.ResourceVersion, "0"), 10, 64)
 	if a.status != http.StatusOK || cmp.Or(err, versionErr) != nil || m.UID == "" {
 		return clusterInfo{}, fmt.Errorf("get the Service default/kubernetes: status %d", a.status)
 	}
 	return clusterInfo{
 		cluster: fmt.Sprintf("%.36s", m.UID), version: version,
-		seniority: -m.Created.Unix(),
+		seniority: -m.CreationTimestamp.Unix(),
 	}, nil
 }

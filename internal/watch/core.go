@@ -79,7 +79,7 @@ func (c *Core) Collectors() []prometheus.Collector {
 }
 
 // SetService takes default/kubernetes. Nothing is steered before that.
-func (c *Core) SetService(s kube.Service, endpoints []netip.AddrPort) {
+func (c *Core) SetService(s corev1.Service, endpoints []netip.AddrPort) {
 	known := &steer.Service{Endpoints: endpoints}
 	if ip, err := netip.ParseAddr(s.Spec.ClusterIP); err == nil && len(s.Spec.Ports) > 0 {
 		known.Address = netip.AddrPortFrom(ip, uint16(s.Spec.Ports[0].Port))

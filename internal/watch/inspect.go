@@ -76,7 +76,7 @@ func inspect(ctx context.Context, cfg Config, core *Core, account string) Status
 func followAPI(ctx context.Context, cfg Config, api *kube.Client, core *Core) error {
 	// The cache spares etcd.
 	const base, fromCache = "/api/v1/namespaces/default/", "?resourceVersion=0"
-	service, err := kube.Get[kube.Service](ctx, api, base+"services/kubernetes"+fromCache)
+	service, err := kube.Get[corev1.Service](ctx, api, base+"services/kubernetes"+fromCache)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 
 	"twok/internal/kube"
@@ -108,7 +110,7 @@ func SetFlag(ctx context.Context, on bool, timeout time.Duration, log io.Writer)
 
 // WriteClusterFlag puts the flag into kubeadm's configuration, from which `kubeadm upgrade` and
 // `join` write the manifest, or takes it out.
-func WriteClusterFlag(ctx context.Context, a facts.API, config kube.ConfigMap, on bool) error {
+func WriteClusterFlag(ctx context.Context, a facts.API, config corev1.ConfigMap, on bool) error {
 	text, err := configurationWithFlag(config.Data[kubeadmConfigKey], on)
 	if err != nil {
 		return fmt.Errorf("the ConfigMap kube-system/kubeadm-config: %w", err)
@@ -116,13 +118,13 @@ func WriteClusterFlag(ctx context.Context, a facts.API, config kube.ConfigMap, o
 	if text == config.Data[kubeadmConfigKey] {
 		return nil
 	}
-	p := kube.PatchOf(config.Meta)
+	p := kube.PatchOf(config.ObjectMeta)
 	p.Data = map[string]string{kubeadmConfigKey: text}
 	return a.Patch(ctx, facts.KubeadmConfigPath, p)
 }
 
 // configHasFlag is false for a configuration that cannot be read, which WriteClusterFlag reports.
-func configHasFlag(config kube.ConfigMap) bool {
+func configHasFlag(config corev1.ConfigMap) bool {
 	text, err := configurationWithFlag(config.Data[kubeadmConfigKey], true)
 	return err == nil && text == config.Data[kubeadmConfigKey]
 }
@@ -225,18 +227,18 @@ func editArgMap(field json.RawMessage, on bool) (_ json.RawMessage, changed bool
 // SetTrafficDistribution lets Cilium follow the zone hints. A value that a person has set stays.
 func SetTrafficDistribution(ctx context.Context, a facts.API, on bool) error {
 	return retryConflicts(func() error {
-		service, err := kube.Get[kube.Service](ctx, a.Client, facts.ServicePath)
+		service, err := kube.Get[corev1.Service](ctx, a.Client, facts.ServicePath)
 		if err != nil {
 			return err
 		}
 		value := ""
 		switch {
-		case on && service.Spec.TrafficDistribution == "":
+		case on && ptr.Deref(service.Spec.TrafficDistribution, "") == "":
 			value = "PreferSameZone"
-		case on, service.Meta.Annotations[distributionAnnotation] == "":
+		case on, service.Annotations[distributionAnnotation] == "":
 			return nil
 		}
-		p := kube.PatchOf(service.Meta)
+		p := kube.PatchOf(service.ObjectMeta)
 		p.Spec = map[string]*string{"trafficDistribution": kube.OrNil(value)}
 		p.Annotate(distributionAnnotation, value)
 		return a.Patch(ctx, facts.ServicePath, p)

@@ -64,7 +64,7 @@ func SpreadDNS(ctx context.Context, a facts.API, c facts.Cluster) (*corev1.Pod, 
 	if err != nil || pod == nil {
 		return nil, err
 	}
-	return pod, a.Delete(ctx, kube.PodPath(pod), kube.OnlyThis(kube.VersionOf(pod)))
+	return pod, a.Delete(ctx, kube.PodPath(pod), kube.OnlyThis(pod.ObjectMeta))
 }
 
 // SpreadText says what SpreadDNS has done.

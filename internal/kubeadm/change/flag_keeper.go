@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"k8s.io/utils/ptr"
 
 	"twok/internal/kubeadm/facts"
 )
@@ -20,8 +21,8 @@ func flagViewOf(f *facts.Facts, settledAt, now time.Time) flagView {
 	}
 	v.inConfig = configHasFlag(c.KubeadmConfig)
 	// An apiserver before 1.31 drops the field, and keeps the annotation.
-	v.distributed = c.Service.Spec.TrafficDistribution != "" ||
-		c.Service.Meta.Annotations[distributionAnnotation] != ""
+	v.distributed = ptr.Deref(c.Service.Spec.TrafficDistribution, "") != "" ||
+		c.Service.Annotations[distributionAnnotation] != ""
 	v.reported = facts.SummaryOf(c.Own).Report.Endpoints
 	v.waitsFor = facts.FlagWaitsFor(c, f.Node.Name)
 	v.turn = turnOf(c.Turn, f.Node.Name, now)

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"twok/internal/kube"
 	"twok/internal/kubeadm/facts"
 )
@@ -67,7 +69,7 @@ func (w *flagWorld) hasAPI(n *flagNode) bool {
 
 func (w *flagWorld) writeManifest(n *flagNode, on bool) {
 	mine := w.turn != nil && w.turn.Spec.Holder == n.name
-	if w.isReady(n) && w.hasAPI(n) && (!mine || w.now.Sub(w.turn.Meta.Created) > 2*RestartTimeout) &&
+	if w.isReady(n) && w.hasAPI(n) && (!mine || w.now.Sub(w.turn.Meta.CreationTimestamp.Time) > 2*RestartTimeout) &&
 		n.phase != facts.EndpointsFailed {
 		w.Fatalf("%s restarts a working apiserver without the turn, which is %+v", n.name, w.turn)
 	}
@@ -77,7 +79,7 @@ func (w *flagWorld) writeManifest(n *flagNode, on bool) {
 
 func (w *flagWorld) createTurn(n *flagNode) {
 	if w.turn == nil {
-		w.turn = &kube.Lease{Meta: kube.Meta{Created: w.now}}
+		w.turn = &kube.Lease{Meta: metav1.ObjectMeta{CreationTimestamp: metav1.NewTime(w.now)}}
 		w.turn.Spec.Holder = n.name
 	}
 }
@@ -86,7 +88,7 @@ func (w *flagWorld) deleteTurn(n *flagNode, read *kube.Lease) {
 	if read == nil || w.turn != read {
 		return
 	}
-	if read.Spec.Holder != n.name && w.now.Sub(read.Meta.Created) <= turnExpiry {
+	if read.Spec.Holder != n.name && w.now.Sub(read.Meta.CreationTimestamp.Time) <= turnExpiry {
 		w.Fatalf("%s deletes the turn of %s", n.name, read.Spec.Holder)
 	}
 	w.turn = nil

@@ -64,7 +64,7 @@ func StepKubeProxy(ctx context.Context, a facts.API, c facts.Cluster) (did strin
 		if config.Former != nil {
 			return did, writeKubeProxyConfig(ctx, a, *config, config.Server, *config.Former)
 		}
-		p := kube.PatchOf(config.Meta)
+		p := kube.PatchOf(config.ObjectMeta)
 		p.Annotate(facts.FormerAnnotation, "")
 		return did, a.Patch(ctx, facts.KubeProxyPath, p)
 	case restartWithoutProxy:
@@ -73,7 +73,7 @@ func StepKubeProxy(ctx context.Context, a facts.API, c facts.Cluster) (did strin
 				return "", err
 			}
 		}
-		p := kube.PatchOf(config.Meta)
+		p := kube.PatchOf(config.ObjectMeta)
 		p.Annotate(facts.FormerAnnotation, "")
 		return "restarted kube-proxy on " + facts.ListNames(c.WithoutProxy()),
 			a.Patch(ctx, facts.KubeProxyPath, p)
@@ -91,7 +91,7 @@ func writeKubeProxyConfig(ctx context.Context, a facts.API, c facts.KubeProxyCon
 	if err != nil {
 		return err
 	}
-	p := kube.PatchOf(c.Meta)
+	p := kube.PatchOf(c.ObjectMeta)
 	p.Data = map[string]string{facts.KubeconfigKey: string(kubeconfig)}
 	p.Annotate(facts.FormerAnnotation, string(annotation))
 	return a.Patch(ctx, facts.KubeProxyPath, p)
@@ -105,7 +105,7 @@ func RestartKubeProxy(ctx context.Context, a facts.API, node string) error {
 		return err
 	}
 	for _, pod := range pods {
-		if err := a.Delete(ctx, kube.PodPath(pod), kube.OnlyThis(kube.VersionOf(pod))); err != nil {
+		if err := a.Delete(ctx, kube.PodPath(pod), kube.OnlyThis(pod.ObjectMeta)); err != nil {
 			return err
 		}
 	}

@@ -33,9 +33,9 @@ func turnOf(lease *kube.Lease, self string, now time.Time) turn {
 	switch {
 	case lease == nil:
 		return turnFree
-	case lease.Spec.Holder == self && now.Sub(lease.Meta.Created) < RestartTimeout:
+	case lease.Spec.Holder == self && now.Sub(lease.Meta.CreationTimestamp.Time) < RestartTimeout:
 		return turnMine
-	case lease.Spec.Holder == self, now.Sub(lease.Meta.Created) > turnExpiry:
+	case lease.Spec.Holder == self, now.Sub(lease.Meta.CreationTimestamp.Time) > turnExpiry:
 		return turnOver
 	}
 	return turnTaken

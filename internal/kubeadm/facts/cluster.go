@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"twok/internal/kube"
 	"twok/internal/nodeloss"
@@ -72,15 +73,15 @@ func SummaryOf(o *corev1.Node) ClusterNode {
 // Cluster is what a node may read of the cluster.
 type Cluster struct {
 	Own             *corev1.Node
-	Service         kube.Service     // default/kubernetes
+	Service         corev1.Service   // default/kubernetes
 	Endpoints       []netip.AddrPort // of that
 	KubeProxy       *KubeProxyConfig // nil: the cluster has none, as with Cilium
 	HasKubeProxyPod bool             // on this node
 	// The rest is known on a control-plane node only.
-	Nodes          []ClusterNode  // by name
-	Objects        []*corev1.Node // the same
-	publisherInPod bool           // the shipped DaemonSet is there
-	KubeadmConfig  kube.ConfigMap // the zero value if there is none
+	Nodes          []ClusterNode    // by name
+	Objects        []*corev1.Node   // the same
+	publisherInPod bool             // the shipped DaemonSet is there
+	KubeadmConfig  corev1.ConfigMap // the zero value if there is none
 	Turn           *kube.Lease
 	DNS            []*corev1.Pod
 }
@@ -127,7 +128,7 @@ func ReadCluster(ctx context.Context, a API, n Node) (c Cluster, err error) {
 	if err != nil {
 		return c, err
 	}
-	service, err := kube.Get[kube.Service](ctx, a.Client, ServicePath)
+	service, err := kube.Get[corev1.Service](ctx, a.Client, ServicePath)
 	if err != nil {
 		return c, err
 	}
@@ -152,13 +153,13 @@ func ReadCluster(ctx context.Context, a API, n Node) (c Cluster, err error) {
 	if err != nil || !n.IsControlPlane() {
 		return c, err
 	}
-	publishers, err := kube.GetOptional[kube.Object](ctx, a.Client, publishersPath)
+	publishers, err := kube.GetOptional[metav1.PartialObjectMetadata](ctx, a.Client, publishersPath)
 	if err != nil {
 		return c, err
 	}
 	c.publisherInPod = publishers != nil
 	// Before the nodes: see flagView in package change.
-	config, err := kube.GetOptional[kube.ConfigMap](ctx, a.Client, KubeadmConfigPath)
+	config, err := kube.GetOptional[corev1.ConfigMap](ctx, a.Client, KubeadmConfigPath)
 	if err != nil {
 		return c, err
 	}
@@ -205,14 +206,14 @@ func ReadAPIServers(ctx context.Context, a API, n Node) (servers []netip.AddrPor
 	}
 	servers = endpoints.HTTPS()
 	if n.IsControlPlane() {
-		pods, err := kube.List[kube.Object](ctx, a.Client,
+		pods, err := kube.List[metav1.PartialObjectMetadata](ctx, a.Client,
 			systemPath+"/pods?labelSelector=component=kube-apiserver")
 		if err != nil {
 			return nil, err
 		}
 		for _, pod := range pods {
 			const key = "kubeadm.kubernetes.io/kube-apiserver.advertise-address.endpoint"
-			if address, err := netip.ParseAddrPort(pod.Meta.Annotations[key]); err == nil {
+			if address, err := netip.ParseAddrPort(pod.Annotations[key]); err == nil {
 				servers = append(servers, address)
 			}
 		}

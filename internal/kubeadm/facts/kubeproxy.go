@@ -22,7 +22,7 @@ const (
 
 // KubeProxyConfig is the ConfigMap kube-proxy.
 type KubeProxyConfig struct {
-	kube.ConfigMap
+	corev1.ConfigMap
 	Server Server
 	Former *Server // nil: twok has not changed it, or kubeadm has written it anew
 	// Damaged says that FormerAnnotation does not hold former, because another program has changed it.
@@ -30,7 +30,7 @@ type KubeProxyConfig struct {
 }
 
 func readKubeProxyConfig(ctx context.Context, a API, n Node) (*KubeProxyConfig, error) {
-	found, err := kube.GetOptional[kube.ConfigMap](ctx, a.Client, KubeProxyPath)
+	found, err := kube.GetOptional[corev1.ConfigMap](ctx, a.Client, KubeProxyPath)
 	if err != nil || found == nil || found.Data[KubeconfigKey] == "" {
 		return nil, err
 	}
@@ -40,7 +40,7 @@ func readKubeProxyConfig(ctx context.Context, a API, n Node) (*KubeProxyConfig, 
 		return nil, fmt.Errorf("the ConfigMap kube-system/kube-proxy: %w", err)
 	}
 	config.Former, config.Damaged =
-		formerOf(found.Meta.Annotations[FormerAnnotation], config.Server, n.formerServer)
+		formerOf(found.Annotations[FormerAnnotation], config.Server, n.formerServer)
 	return config, nil
 }
 

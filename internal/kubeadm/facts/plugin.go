@@ -42,9 +42,9 @@ func ReadOverrides(ctx context.Context, a API, pods []*corev1.Pod) (all []Overri
 	read := func(namespace, name string) map[string]string {
 		path := "/api/v1/namespaces/" + namespace + "/configmaps/" + name
 		if _, isKnown := configMaps[path]; !isKnown {
-			found, readErr := kube.GetOptional[kube.ConfigMap](ctx, a.Client, path)
+			found, readErr := kube.GetOptional[corev1.ConfigMap](ctx, a.Client, path)
 			err = cmp.Or(err, readErr)
-			configMaps[path] = cmp.Or(found, &kube.ConfigMap{}).Data
+			configMaps[path] = cmp.Or(found, &corev1.ConfigMap{}).Data
 		}
 		return configMaps[path]
 	}
@@ -123,12 +123,12 @@ func readKubeProxies(ctx context.Context, a API, pods []*corev1.Pod) ([]Override
 		if v.ConfigMap == nil {
 			continue
 		}
-		found, err := kube.GetOptional[kube.ConfigMap](ctx, a.Client,
+		found, err := kube.GetOptional[corev1.ConfigMap](ctx, a.Client,
 			"/api/v1/namespaces/"+o.Pod.Namespace+"/configmaps/"+v.ConfigMap.Name)
 		if err != nil {
 			return nil, err
 		}
-		for _, text := range cmp.Or(found, &kube.ConfigMap{}).Data {
+		for _, text := range cmp.Or(found, &corev1.ConfigMap{}).Data {
 			if s := serverURL.FindStringSubmatch(text); s != nil {
 				u := url.URL{Host: s[1]}
 				o.Host, o.Port = u.Hostname(), cmp.Or(u.Port(), "443")

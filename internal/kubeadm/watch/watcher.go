@@ -183,13 +183,13 @@ func (w *Watcher) keepKubeProxy(ctx context.Context, a facts.API, f *facts.Facts
 	config := f.Cluster.KubeProxy
 	if config == nil || !config.Server.IsProxy() || f.KubeProxy != facts.Direct ||
 		!f.Proxy.IsPresent() || f.Proxy.Problem != "" ||
-		w.restartedFor == config.Meta.ResourceVersion {
+		w.restartedFor == config.ResourceVersion {
 		return nil
 	}
 	if err := change.RestartKubeProxy(ctx, a, f.Node.Name); err != nil {
 		return err
 	}
-	w.restartedFor = config.Meta.ResourceVersion
+	w.restartedFor = config.ResourceVersion
 	w.log.Info("restarted kube-proxy, so that it uses the proxy")
 	return nil
 }

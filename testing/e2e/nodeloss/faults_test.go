@@ -76,12 +76,15 @@ var plantings = []struct{ file, text, with string }{
 // switchboard is one more file of that package, so that one program has all mutants.
 const switchboard = `package nodeloss
 
-import "os"
-import "twok/internal/kube"
+import (
+	"os"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
 
 func planted(name string) bool { return os.Getenv("TWOK_MUTANT") == name }
 
-func unless[T int | kube.Meta](name string, value T) (zero T) {
+func unless[T int | metav1.ObjectMeta](name string, value T) (zero T) {
 	if planted(name) {
 		return zero
 	}

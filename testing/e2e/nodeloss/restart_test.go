@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"twok/internal/kube"
 	"twok/internal/nodeloss"
 	"twok/testing/lab"
@@ -77,7 +79,7 @@ func TestRemoveDuringALoss(t *testing.T) {
 		"/apis/scheduling.k8s.io/v1/priorityclasses?fieldSelector=metadata.name=twok-stand-in",
 		"/api/v1/events?fieldSelector=source=twok-kubeadm,involvedObject.name=" + s.a.nodeName(),
 	} {
-		if left, err := kube.List[kube.Object](t.Context(), &admin, list); len(left) > 0 || err != nil {
+		if left, err := kube.List[metav1.PartialObjectMetadata](t.Context(), &admin, list); len(left) > 0 || err != nil {
 			t.Errorf("%s: %v, %v", list, left, err)
 		}
 	}
