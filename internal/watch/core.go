@@ -46,6 +46,10 @@ type Node struct {
 
 // Core outlasts a change of the settings, as its counters and unsent messages must.
 type Core struct {
+	// Patience is how long after the start of one round the next has to start. [Core.Live] needs it.
+	Patience func() time.Duration
+
+	roundAt  atomic.Pointer[time.Time] // when the last round began
 	log      *zap.Logger
 	service  atomic.Pointer[steer.Service] // as last read
 	steering atomic.Pointer[check.Result]
@@ -62,13 +66,11 @@ func NewCore(urlFile func() string, log *zap.Logger) *Core {
 	c := &Core{log: log, acts: make(chan ownAct, 32), outbox: notify.NewOutbox(hook, log),
 		metrics: nodeloss.NewMetrics(slices.Collect(maps.Keys(eventReasons)))}
 	c.service.Store(&steer.Service{})
+	c.roundAt.Store(new(time.Now()))
 	return c
 }
 
-// SendNotifications works until ctx ends.
-func (c *Core) SendNotifications(ctx context.Context) { c.outbox.Run(ctx) }
-
-// Collectors are for a registry.
+// Collectors implements daemon.Daemon.
 func (c *Core) Collectors() []prometheus.Collector {
 	return append(c.metrics.Collectors(), prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "twok_kubeadm_notifications_undelivered", Help: notify.UndeliveredHelp},
@@ -87,8 +89,8 @@ func (c *Core) SetService(s corev1.Service, endpoints []netip.AddrPort) {
 	c.service.Store(known)
 }
 
-// Run acts on lost nodes and dead apiservers until ctx ends.
-func (c *Core) Run(ctx context.Context, n Node) {
+// Guard acts on lost nodes and dead apiservers until ctx ends.
+func (c *Core) Guard(ctx context.Context, n Node) {
 	var beside sync.WaitGroup
 	defer beside.Wait()
 	if n.Mode != daemon.Off {

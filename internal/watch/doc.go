@@ -2,7 +2,7 @@
 // It knows nothing of kubeadm or systemd.
 //
 //	core := watch.NewCore(urlFile, log)
-//	core.Run(ctx, watch.Node{...})
+//	core.Repeat(ctx, round, func(ctx context.Context) { core.Guard(ctx, watch.Node{...}) })
 //
 // [Core] is what `twok watch` and `twok kubeadm watch` share. etcd.go gives it the state of etcd,
 // and stall.go that of the node's disk and container runtime. [Watcher] is `twok watch`, which

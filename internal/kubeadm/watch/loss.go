@@ -69,7 +69,7 @@ func (w *Watcher) start(ctx context.Context, role lossRole, running *sync.WaitGr
 	if role.apiserver != "" {
 		running.Go(func() { w.keepAccess(ctx, role) })
 	}
-	running.Go(func() { w.core.Run(ctx, role.node()) })
+	running.Go(func() { w.Guard(ctx, role.node()) })
 }
 
 func (r lossRole) node() watch.Node {
@@ -127,7 +127,7 @@ func (w *Watcher) keepDNS(ctx context.Context, a facts.API, f *facts.Facts) erro
 	}
 	w.dnsWait = min(max(2*w.dnsWait, firstDNSWait), lastDNSWait)
 	if err == nil {
-		w.core.Did("spread-dns", change.SpreadText(pod))
+		w.Did("spread-dns", change.SpreadText(pod))
 	}
 	return err
 }

@@ -8,14 +8,11 @@ import (
 	"io/fs"
 	"os"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
-	"twok/internal/clock"
 	daemoncheck "twok/internal/daemon/check"
 	"twok/internal/kube"
 	"twok/internal/kubeadm/change"
@@ -49,12 +46,10 @@ func Defaults() Config {
 // Watcher is `twok kubeadm watch`. It repeats the checks, for alerts and for the other nodes, and
 // takes the steps that depend on all nodes.
 type Watcher struct {
+	*watch.Core
 	log    *zap.Logger
 	cfg    atomic.Pointer[Config]
 	report atomic.Pointer[check.Report]
-	// roundAt is when the last round began.
-	roundAt atomic.Pointer[time.Time]
-	core    *watch.Core
 
 	flag change.FlagKeeper
 	// A replica of CoreDNS was last moved at dnsTriedAt, when so many nodes were ready.
@@ -74,36 +69,29 @@ type Watcher struct {
 func New(cfg Config, log *zap.Logger) *Watcher {
 	w := &Watcher{log: log, flag: change.FlagKeeper{Log: log}}
 	w.cfg.Store(&cfg)
-	w.core = watch.NewCore(func() string { return w.cfg.Load().NotifyURLFile }, log)
+	w.Core = watch.NewCore(func() string { return w.cfg.Load().NotifyURLFile }, log)
 	w.report.Store(&check.Report{Checks: []daemoncheck.Result{}})
-	w.roundAt.Store(new(time.Now()))
+	w.Patience = func() time.Duration { return change.RestartTimeout + w.cfg.Load().Interval }
 	return w
 }
 
 // Run implements daemon.Daemon.
 func (w *Watcher) Run(ctx context.Context) error {
-	var beside sync.WaitGroup
-	defer beside.Wait()
-	beside.Go(func() { w.watchForLosses(ctx) })
-	beside.Go(func() { w.core.SendNotifications(ctx) })
-	for {
-		w.roundAt.Store(new(time.Now()))
-		wait, err := w.round(ctx)
-		if ctx.Err() != nil {
-			return nil
-		}
-		text := ""
-		if err != nil {
-			text = ui.OneLine(err.Error())
-		}
-		if text != w.lastError && err != nil {
-			w.log.Warn("the round failed and will be retried", zap.String("error", text))
-		}
-		w.lastError = text
-		if !clock.Sleep(ctx, wait) {
-			return nil
-		}
+	w.Repeat(ctx, w.loggedRound, w.watchForLosses)
+	return nil
+}
+
+func (w *Watcher) loggedRound(ctx context.Context) time.Duration {
+	wait, err := w.round(ctx)
+	text := ""
+	if err != nil && ctx.Err() == nil {
+		text = ui.OneLine(err.Error())
 	}
+	if text != w.lastError && text != "" {
+		w.log.Warn("the round failed and will be retried", zap.String("error", text))
+	}
+	w.lastError = text
+	return wait
 }
 
 // round returns the time until the next one.
@@ -123,16 +111,16 @@ func (w *Watcher) round(ctx context.Context) (wait time.Duration, err error) {
 	defer a.Close()
 	f.Watcher = facts.Service{HasUnit: true}
 	if f.APIErr == nil {
-		w.core.SetService(f.Cluster.Service, f.Cluster.Endpoints)
+		w.SetService(f.Cluster.Service, f.Cluster.Endpoints)
 	}
-	f.Steering = w.core.Steering()
+	f.Steering = w.Steering()
 	r := check.OfRound(f)
 	w.publish(r)
 	err = errors.Join(copyErr, w.startAPIServer(ctx, f), f.APIErr)
 	if f.APIErr == nil {
 		err = errors.Join(err, w.writeReport(ctx, a, f, r), w.keepKubeProxy(ctx, a, f),
 			w.keepDNS(ctx, a, f), w.keepPreference(ctx, a, f),
-			w.core.WriteEvents(ctx, a.Client, f.Cluster.Own))
+			w.WriteEvents(ctx, a.Client, f.Cluster.Own))
 	}
 	soon, flagErr := w.flag.Step(ctx, a, f)
 	if soon {
@@ -240,18 +228,3 @@ func (w *Watcher) Reload(_ context.Context, cfg Config) error {
 
 // Status implements daemon.Daemon.
 func (w *Watcher) Status() check.Report { return *w.report.Load() }
-
-// Live implements daemon.Daemon. Without the API, each request of a round takes its whole time.
-func (w *Watcher) Live() error {
-	age := time.Since(*w.roundAt.Load())
-	if age > change.RestartTimeout+w.cfg.Load().Interval {
-		return fmt.Errorf("no round has started for %v", age.Round(time.Second))
-	}
-	return nil
-}
-
-// Ready implements daemon.Daemon. It does not depend on the checks, which a restart cannot mend.
-func (w *Watcher) Ready(context.Context) error { return w.Live() }
-
-// Collectors implements daemon.Daemon.
-func (w *Watcher) Collectors() []prometheus.Collector { return w.core.Collectors() }
