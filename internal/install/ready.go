@@ -3,12 +3,12 @@ package install
 import (
 	"context"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"strings"
 	"time"
 
+	"twok/internal/daemon"
 	"twok/internal/install/systemd"
 	"twok/internal/ui"
 )
@@ -47,18 +47,7 @@ func readyz(ctx context.Context, in *installation) (string, bool) {
 func getLocal(ctx context.Context, listen, route string) (status int, body []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	url := "http://" + dialable(listen) + route
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return 0, nil, err
-	}
-	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req) // through no proxy
-	if err != nil {
-		return 0, nil, err
-	}
-	defer resp.Body.Close()
-	body, err = io.ReadAll(io.LimitReader(resp.Body, 1<<20))
-	return resp.StatusCode, body, err
+	return daemon.Ask(ctx, dialable(listen), route)
 }
 
 // dialable replaces "every address" by loopback.

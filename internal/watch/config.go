@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"net"
-	"net/http"
 	"net/netip"
 	"net/url"
 	"os"
 	"strings"
 	"time"
 
+	"twok/internal/daemon"
 	"twok/internal/kube"
 	"twok/internal/nodeloss"
 	"twok/internal/pair/clientport"
@@ -97,13 +97,9 @@ func (c Config) node() Node {
 }
 
 func (c Config) askProxy(ctx context.Context) ([]byte, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.ProxyHealth+"/health", nil)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req) // through no HTTP proxy
-	if err != nil {
+	code, body, err := daemon.Ask(ctx, c.ProxyHealth, "/health")
+	if code == 0 {
 		return nil, errors.New("twok proxy does not respond: " + err.Error())
 	}
-	return kube.ReadBody(resp, 1<<20)
+	return body, err
 }

@@ -3,15 +3,12 @@ package agent
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"slices"
 	"time"
 
 	"twok/arbiter"
-	"twok/internal/connect"
 	"twok/internal/daemon"
 	"twok/internal/daemon/check"
 	etcdprocess "twok/internal/etcd/process"
@@ -221,30 +218,15 @@ func othersOf(site statefile.Site) []Other {
 	return all
 }
 
-// directClient uses no proxy of the environment, because that is set for the store.
-var directClient = &http.Client{Transport: &http.Transport{
-	DisableKeepAlives: true,
-	// net/http goes on dialling after a request has ended.
-	DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, connect.Timeout)
-		defer cancel()
-		return connect.Dial(ctx, address)
-	},
-}}
-
 // FetchStatus is what the agent with this health endpoint (HOST:PORT) says of itself.
 func FetchStatus(ctx context.Context, at string) (st Status, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+at+"/health", nil)
-	if err != nil {
+	code, body, err := daemon.Ask(ctx, at, "/health")
+	if code == 0 {
 		return st, err
 	}
-	resp, err := directClient.Do(req)
-	if err != nil {
-		return st, errors.Unwrap(err) // without the URL, which is said already
-	}
-	defer resp.Body.Close()
-	if err := json.NewDecoder(resp.Body).Decode(&st); err != nil || st.Role == "" {
-		return st, fmt.Errorf("http://%s/health is not served by an agent: %s", at, resp.Status)
+	if err != nil || json.Unmarshal(body, &st) != nil || st.Role == "" {
+		return st, fmt.Errorf("http://%s/health is not served by an agent: %d %s",
+			at, code, http.StatusText(code))
 	}
 	return st, nil
 }

@@ -5,10 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,6 +17,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 	"golang.org/x/sys/unix"
 
+	"twok/internal/daemon"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/member"
 	"twok/internal/textfile"
@@ -296,22 +295,12 @@ func InspectHealth(ctx context.Context, addr, memberID string) Health {
 	}
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	url := "http://" + net.JoinHostPort(host, port) + "/health"
-	req, rerr := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if rerr != nil {
-		return h
-	}
-	resp, rerr := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req) // through no proxy
-	if rerr != nil {
-		return h
-	}
-	defer resp.Body.Close()
 	var who struct {
 		MemberID string `json:"member_id"`
 		Role     string `json:"role"`
 		Mode     string `json:"mode"`
 	}
-	b, rerr := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
+	_, b, rerr := daemon.Ask(ctx, net.JoinHostPort(host, port), "/health")
 	if rerr != nil || json.Unmarshal(b, &who) != nil || who.Role == "" {
 		return h
 	}
