@@ -55,6 +55,9 @@ func (d Directory) Key(p Port) string { return d.file(p, ".key") }
 // a second interface changes.
 func (d Directory) Outgoing() string { return d.file(Peer, "-client.crt") }
 
+// Invitation is the path of the file that an open invitation has.
+func (d Directory) Invitation() string { return filepath.Join(string(d), "invitation.json") }
+
 func (d Directory) caKey(p Port) string { return d.file(p, "-ca.key") }
 
 // Holds says whether a path is one of these files.
@@ -118,13 +121,14 @@ func (d Directory) Provide(p Port, ca authority.KeyPair, hosts []string, now tim
 	// The last file is the one by which Renew sees that the work is done.
 	for _, f := range append(files, file{d.Cert(p), own.Cert}) {
 		if err == nil {
-			err = d.write(f.path, f.data)
+			err = d.Write(f.path, f.data)
 		}
 	}
 	return err
 }
 
-func (d Directory) write(path string, data []byte) error {
+// Write replaces one of the files.
+func (d Directory) Write(path string, data []byte) error {
 	var dir unix.Stat_t
 	if err := unix.Stat(string(d), &dir); err != nil {
 		return &fs.PathError{Op: "stat", Path: string(d), Err: err}
@@ -170,7 +174,7 @@ func (d Directory) Remove(keepsClient bool) (err error) {
 		return os.RemoveAll(string(d))
 	}
 	for _, path := range []string{d.caKey(Client), d.caKey(Peer), d.CA(Peer), d.Cert(Peer),
-		d.Key(Peer), d.Outgoing()} {
+		d.Key(Peer), d.Outgoing(), d.Invitation()} {
 		err = errors.Join(err, os.RemoveAll(path))
 	}
 	return err

@@ -14,6 +14,6 @@
 //     its checks pass, and the first agent has confirmed the record and reaches the learner.
 //  4. Only Init and Remove stop the first member's etcd: once, and after a question.
 //  5. No data is deleted. Join sets aside only a database without keys and users.
-//  6. The keys of the CAs that twok has made pass only from one member to the other, sealed with
-//     an invitation. The arbiter never sees either.
+//  6. The keys of the CAs that twok has made pass only from one member to the other, through
+//     [twok/internal/pair/invitation]. The arbiter sees neither them nor an invitation.
 package grow

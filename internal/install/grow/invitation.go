@@ -2,11 +2,8 @@ package grow
 
 import (
 	"context"
-	"crypto/aes"
-	"crypto/cipher"
 	"crypto/ecdsa"
 	"crypto/elliptic"
-	"crypto/hkdf"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
@@ -22,20 +19,17 @@ import (
 	"strings"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
-
 	"twok/internal/authority"
 	"twok/internal/install"
+	pairinvitation "twok/internal/pair/invitation"
 	"twok/internal/paircert"
 	"twok/internal/ui"
 )
 
-// An invitation lets a new machine fetch the pair's secrets from etcd, where they lie sealed. After
-// an hour it opens no port, and is of use only with etcd's history from before the next compaction.
-// docs/formats.md describes both parts.
+// An invitation lets a new machine reach etcd for an hour, and ask the first member's agent for the
+// pair's secrets. docs/formats.md describes its text.
 const (
 	invitationPrefix = "twok-invitation-1."
-	invitationKey    = "/twok/invitation"
 	invitationTTL    = time.Hour
 	keySize          = 32
 )
@@ -117,75 +111,42 @@ func parseInvitation(text string) (v invitation, err error) {
 	return v, nil
 }
 
-func (v invitation) cipher() (cipher.AEAD, error) {
+var errInvitationIsOver = ui.Hint(pairinvitation.ErrOver, printsInvitation)
+
+// offer replaces an earlier invitation.
+func (v invitation) offer(ctx context.Context, c *cluster, s secrets) error {
 	secret, err := v.key.Bytes()
-	if err != nil {
-		return nil, err
-	}
-	key, err := hkdf.Key(sha256.New, secret, nil, invitationPrefix, keySize)
-	if err != nil {
-		return nil, err
-	}
-	block, err := aes.NewCipher(key)
-	if err != nil {
-		return nil, err
-	}
-	return cipher.NewGCMWithRandomNonce(block)
-}
-
-func (v invitation) seal(s secrets) ([]byte, error) {
-	plain, jsonErr := json.Marshal(s)
-	aead, err := v.cipher()
-	if err := errors.Join(jsonErr, err); err != nil {
-		return nil, err
-	}
-	return aead.Seal(nil, nil, plain, nil), nil
-}
-
-var errInvitationIsOver = ui.Hint(errors.New("the invitation was used, replaced, or has expired"),
-	printsInvitation)
-
-func (v invitation) open(sealed []byte) (s secrets, err error) {
-	aead, err := v.cipher()
-	if err != nil {
-		return s, err
-	}
-	plain, err := aead.Open(nil, nil, sealed, nil)
-	if err != nil {
-		return s, errInvitationIsOver
-	}
-	return s, json.Unmarshal(plain, &s)
-}
-
-// store replaces an earlier invitation.
-func (v invitation) store(ctx context.Context, c *cluster, s secrets) error {
-	sealed, err := v.seal(s)
-	if err != nil {
+	contents, jsonErr := json.Marshal(s)
+	if err := errors.Join(err, jsonErr); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	lease, err := c.Grant(ctx, int64(invitationTTL.Seconds()))
-	if err == nil {
-		_, err = c.Put(ctx, invitationKey, string(sealed), clientv3.WithLease(lease.ID))
-	}
+	until := time.Now().Add(invitationTTL)
+	err = pairinvitation.Secret(secret).Offer(ctx, c.Client, paircert.Installed, contents, until)
 	if err != nil {
 		return fmt.Errorf("store the invitation: %w", err)
 	}
 	return nil
 }
 
-func (v invitation) fetch(ctx context.Context, c *cluster) (secrets, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	get, err := c.Get(ctx, invitationKey)
-	switch {
-	case err != nil:
-		return secrets{}, fmt.Errorf("read %s: %w", invitationKey, err)
-	case len(get.Kvs) == 0:
-		return secrets{}, errInvitationIsOver
+func (v invitation) fetch(ctx context.Context, c *cluster) (s secrets, err error) {
+	secret, err := v.key.Bytes()
+	if err != nil {
+		return s, err
 	}
-	return v.open(get.Kvs[0].Value)
+	ctx, cancel := context.WithTimeout(ctx, reportTime)
+	defer cancel()
+	contents, err := pairinvitation.Secret(secret).Fetch(ctx, c)
+	switch {
+	case errors.Is(err, pairinvitation.ErrOver):
+		return s, errInvitationIsOver
+	case err != nil:
+		return s, ui.Hint(fmt.Errorf("the first member's agent has not answered the invitation: %w", err),
+			"see `journalctl -u twok-agent` there; "+printsInvitation)
+	}
+	err = json.Unmarshal(contents, &s)
+	return s, err
 }
 
 // fetchCA takes the client port's CA from the chain that it shows. The connections that follow are

@@ -1,8 +1,6 @@
 package grow
 
 import (
-	"bytes"
-	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -22,18 +20,14 @@ func TestInvitation(t *testing.T) {
 	for _, port := range paircert.Ports {
 		cas := authorities{port: must(paircert.NewAuthority(port, now))}
 		v := must(newInvitation(cas, now))
-		sealed := must(v.seal(secrets{Authorities: cas}))
 		text := must(v.encode())
 		pasted := must(parseInvitation("`" + text[:40] + "\r\n  " + text[40:] + "`\n"))
-		if got := must(pasted.open(sealed)); !bytes.Equal(got.Authorities[port].Key, cas[port].Key) {
-			t.Errorf("%s: the CA has not arrived", port)
+		if !pasted.key.Equal(v.key) {
+			t.Errorf("%s: the key has not arrived", port)
 		}
 		if (pasted.cert != nil) != (port == paircert.Client) || pasted.caHash != v.caHash ||
 			pasted.cert != nil && pasted.cert.NotAfter.After(now.Add(time.Hour)) {
 			t.Errorf("%s: the certificate is missing, needless, or valid for too long", port)
-		}
-		if _, err := must(newInvitation(cas, now)).open(sealed); !errors.Is(err, errInvitationIsOver) {
-			t.Errorf("%s: another invitation gets %v", port, err)
 		}
 		for end := range len(text) {
 			if _, err := parseInvitation(text[:end]); err == nil || strings.Contains(err.Error(), text[18:30]) {

@@ -58,7 +58,7 @@ func (f *first) invitation(ctx context.Context) (string, error) {
 		return "", err
 	}
 	defer c.Close()
-	if err := v.store(ctx, c, s); err != nil {
+	if err := v.offer(ctx, c, s); err != nil {
 		return "", err
 	}
 	return v.encode()
@@ -156,16 +156,5 @@ func (s *second) useOwnCertificate(ctx context.Context) error {
 		s.cluster.Close()
 		s.cluster = c
 	}
-	return err
-}
-
-// endInvitation keeps another machine from joining with it.
-func (s *second) endInvitation(ctx context.Context) error {
-	if s.invitation == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	_, err := s.cluster.Delete(ctx, invitationKey)
 	return err
 }

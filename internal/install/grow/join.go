@@ -96,9 +96,6 @@ func Join(ctx context.Context, o Options, url string) (_ Result, err error) {
 	if err != nil {
 		return Result{}, ui.Hint(err, cmp.Or(ui.Printable(gap.Remedy), "see `twok status`"))
 	}
-	if err := s.endInvitation(ctx); err != nil {
-		return Result{}, fmt.Errorf("the pair is protected, but delete %s: %w", invitationKey, err)
-	}
 	return s.result()
 }
 

@@ -18,6 +18,7 @@ import (
 	"twok/internal/install/systemd"
 	"twok/internal/pair/digest"
 	"twok/internal/pair/force"
+	pairinvitation "twok/internal/pair/invitation"
 	"twok/internal/pair/maintain"
 	"twok/internal/pair/member"
 	"twok/internal/pair/statefile"
@@ -274,7 +275,7 @@ func (f *first) unbind(ctx context.Context, c *cluster, register arbiter.Registe
 	// The token goes first, because no later agent accepts a token without its record (P3).
 	ctx, cancel := context.WithTimeout(ctx, 4*callTimeout)
 	defer cancel()
-	for _, key := range []string{pairtoken.Key, digest.Key, etcdapi.NudgeKey, invitationKey} {
+	for _, key := range []string{pairtoken.Key, digest.Key, etcdapi.NudgeKey, pairinvitation.Key} {
 		if _, err := c.Delete(ctx, key); err != nil {
 			return fmt.Errorf("delete %s: %w", key, err)
 		}

@@ -202,6 +202,7 @@ func (a *Agent) startWorkers(running, lifetime context.Context) {
 		g.Go(func() { a.serveDigests(ctx) })
 		g.Go(func() { a.keepOffer(ctx) })
 		g.Go(func() { a.renewCertificates(ctx) })
+		g.Go(func() { a.answerInvitations(ctx) })
 		g.Go(func() { a.provokeSnapshots(ctx) })
 		g.Go(func() { a.keepNonce(ctx) })
 	}

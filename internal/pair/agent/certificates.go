@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"twok/internal/clock"
+	"twok/internal/pair/invitation"
 	"twok/internal/paircert"
 )
 
@@ -17,6 +18,18 @@ func (a *Agent) renewCertificates(ctx context.Context) {
 		a.warnAtTimes("etcd's certificates were not renewed", err)
 		for _, port := range renewed {
 			a.log.Info("renewed etcd's certificate", zap.String("port", string(port)))
+		}
+	}
+}
+
+// answerInvitations gives the pair's secrets to a machine that `twok pair init` has invited.
+func (a *Agent) answerInvitations(ctx context.Context) {
+	for clock.Sleep(ctx, invitation.Interval) {
+		call, cancel := context.WithTimeout(ctx, 10*time.Second)
+		err := invitation.Answer(call, a.local, paircert.Installed, time.Now())
+		cancel()
+		if ctx.Err() == nil {
+			a.warnAtTimes("the invitation cannot be answered", err)
 		}
 	}
 }

@@ -137,6 +137,7 @@ func TestGrowIssuedCertificates(t *testing.T) {
 			proxy := w.accept(w.b, join, "", 0, "The pair is protected")
 			w.unchanged(w.b, func() { w.accept(w.b, join, "", 0, "The pair is protected") })
 			w.b.Says("cat /etc/twok/notify-url; etcdctl get /twok/invitation --count-only -w fields", 0, "/hook", `"Count" : 0`)
+			w.a.Says("ls /etc/twok-etcd/invitation.json", 2, "No such file")
 			for _, m := range w.members() {
 				m.Run(proxy + "; twok pair certificate --address " + w.net.Host(m.Name))
 			}
