@@ -6,11 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"twok/internal/daemon/check"
 	etcdapi "twok/internal/etcd/api"
-	"twok/internal/pair/agentreport"
 	"twok/internal/pair/failover"
-	"twok/internal/pair/preflight"
 	"twok/internal/pair/protection"
 	"twok/internal/ui"
 )
@@ -130,6 +127,14 @@ func (m Member) eitherFirst() bool {
 	return report != nil && report.EitherFirst
 }
 
+// claimWait is zero if the agent does not report it.
+func (m Member) claimWait() int64 {
+	if report := m.agentReport(); report != nil {
+		return report.ClaimWaitMS
+	}
+	return 0
+}
+
 // preferenceOf says what the weights of two armed members mean, or nothing if they are equal (P32).
 func preferenceOf(pair []Member, leader string) string {
 	heavier := slices.MaxFunc(pair, func(a, b Member) int { return cmp.Compare(a.Weight, b.Weight) })
@@ -150,28 +155,18 @@ func (ev *evaluation) claimOrder(leader string) []Member {
 		id, _ := m.leader()
 		return m.ID != "" && (id == "" || id == leader)
 	})
-	older := func(m Member) bool {
-		minor := etcdapi.Minor(m.Version)
-		newer := func(o Member) bool { return minor != 0 && minor < etcdapi.Minor(o.Version) }
-		return len(ev.filter(newer)) > 0
-	}
-	untried := func(c agentreport.Check) bool {
-		return preflight.Is(c.Name, preflight.WarnsOfNewStart) && c.State == check.Warning.String()
-	}
-	rank := func(m Member) int {
-		switch {
-		case older(m):
+	follows := func(m Member) int {
+		if m.ID == leader {
 			return 0
-		case m.agentReport() != nil && m.agentReport().Impaired:
-			return 4
-		case slices.ContainsFunc(m.Checks, untried):
-			return 3
-		case m.ID == leader:
-			return 1
 		}
-		return 2
+		return 1
 	}
-	slices.SortStableFunc(pair, func(a, b Member) int { return cmp.Compare(rank(a), rank(b)) })
+	slices.SortStableFunc(pair, func(a, b Member) int {
+		if a.claimWait() == 0 || b.claimWait() == 0 || a.claimWait() == b.claimWait() {
+			return cmp.Compare(follows(a), follows(b))
+		}
+		return cmp.Compare(a.claimWait(), b.claimWait())
+	})
 	return pair
 }
 

@@ -214,7 +214,8 @@ func TestStatusOutlook(t *testing.T) {
 	foreign.ClusterID++
 	leads := stubpair.Site{Etcd: "leads", Role: f.Leading}
 	follows := stubpair.Site{Etcd: "follows", Role: f.Following}
-	older := stubpair.Site{Etcd: "follows", Role: f.Following, Version: "3.5.21"}
+	patient := stubpair.Site{Etcd: "leads", Role: f.Leading, ClaimWaitMS: 6000}
+	eager := stubpair.Site{Etcd: "follows", Role: f.Following, ClaimWaitMS: 5000}
 	full := stubpair.Site{Etcd: "follows", Role: f.Following, Why: "disk-full"}
 	waits := stubpair.Site{Etcd: "no-leader", Role: f.Leaderless, Why: "no-leader"}
 	for _, c := range []struct {
@@ -225,7 +226,9 @@ func TestStatusOutlook(t *testing.T) {
 	}{
 		{stubpair.Pair{A: leads, B: follows, Cut: false, Rec: whole}, "outside", Yes,
 			"If the network partitions now, a takes over. If its site is lost, b does."},
-		{stubpair.Pair{A: leads, B: older, Cut: false, Rec: whole}, "outside", Yes,
+		{stubpair.Pair{A: patient, B: follows, Cut: false, Rec: whole}, "outside", Yes,
+			"If the network partitions now, a takes over. If its site is lost, b does."},
+		{stubpair.Pair{A: patient, B: eager, Cut: false, Rec: whole}, "outside", Yes,
 			"If the network partitions now, b takes over. If its site is lost, a does."},
 		{stubpair.Pair{A: leads, B: follows, Cut: false, Rec: whole}, "a", Unknown,
 			"a could take over. The state of b is unknown, because its agent does not respond."},

@@ -71,6 +71,7 @@ func (a *Agent) nextStatus(s *failover.State, p etcdprocess.Process, now time.Ti
 		st.Mode = string(cfg.Mode)
 		st.ArbiterName = cfg.ArbiterName
 		st.Impaired = s.Obs.Impaired
+		st.ClaimWaitMS = (time.Duration(s.ClaimWait()) * cfg.Tick).Milliseconds()
 		st.Name = a.stateFile.Site().Name
 		st.Etcd.Error = a.poller.EtcdError()
 		st.Others = othersOf(a.stateFile.Site())

@@ -47,8 +47,9 @@ type Status struct {
 	Weight int `json:"weight"`
 	// EitherFirst: see agentreport.Report.
 	EitherFirst  bool                 `json:"either_first,omitempty"`
-	Impaired     bool                 `json:"impaired,omitempty"` // likewise
-	Takeover     string               `json:"takeover"`           // the setting: restart or live
+	ClaimWaitMS  int64                `json:"claim_wait_ms,omitempty"` // likewise
+	Impaired     bool                 `json:"impaired,omitempty"`      // likewise
+	Takeover     string               `json:"takeover"`                // the setting: restart or live
 	LastTakeover agentreport.Takeover `json:"last_takeover,omitzero"`
 
 	Version string `json:"version,omitempty"` // of twok

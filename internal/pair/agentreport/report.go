@@ -43,6 +43,8 @@ type Report struct {
 	// EitherFirst says that etcd may notice a partition only after claim-after. Then the head start
 	// does not decide who takes over.
 	EitherFirst bool `json:"either_first,omitempty"`
+	// ClaimWaitMS is how long the agent would wait now before it claims. The lower one goes first.
+	ClaimWaitMS int64 `json:"claim_wait_ms,omitempty"`
 	// Impaired says that this member would let the other one claim first (P20).
 	Impaired bool `json:"impaired,omitempty"`
 
@@ -165,7 +167,8 @@ func outdated(old, now Report, withDetails bool) bool {
 		old.BinaryReplaced != now.BinaryReplaced || old.Notified != now.Notified ||
 		old.Remedy != now.Remedy || old.Weight != now.Weight || old.LastTakeover != now.LastTakeover ||
 		old.Paused != now.Paused || old.Drain != now.Drain || old.LostWrites != now.LostWrites ||
-		old.Impaired != now.Impaired || !reflect.DeepEqual(old.Offer, now.Offer) ||
+		old.Impaired != now.Impaired || old.ClaimWaitMS != now.ClaimWaitMS ||
+		!reflect.DeepEqual(old.Offer, now.Offer) ||
 		!reflect.DeepEqual(old.Notifications, now.Notifications) ||
 		old.Stuck.Is() != now.Stuck.Is() || !slices.EqualFunc(old.Checks, now.Checks, same)
 }

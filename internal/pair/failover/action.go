@@ -91,18 +91,46 @@ const (
 	numActions
 )
 
-var actionNames = [numActions]string{
-	"none", "read-record", "swap", "preflight", "stop", "read-data", "append", "undo",
-	"release", "restart", "look-at-list", "remove-learner", "add-learner", "rewrite", "compare",
-	"promote", "sample", "write-token", "tidy", "take-lead", "remove-voter", "update-urls",
-	"send-vote", "send-removal", "send-commit", "repair-raft", "halt", "evict",
+var actionTable = [numActions]struct {
+	name    string
+	reply   EventKind
+	touches bool
+}{
+	NoAction:           {"none", NoEvent, false},
+	ReadRecord:         {"read-record", RecordRead, false},
+	Swap:               {"swap", Swapped, false},
+	PrereadWAL:         {"preflight", WALPreread, false},
+	Stop:               {"stop", Stopped, true},
+	ReadData:           {"read-data", DataRead, false},
+	Append:             {"append", Appended, true},
+	Undo:               {"undo", Undone, true},
+	Release:            {"release", Released, false},
+	Restart:            {"restart", Restarted, true},
+	ListMembers:        {"look-at-list", Listed, false},
+	RemoveLearner:      {"remove-learner", MemberChanged, false},
+	AddLearner:         {"add-learner", MemberChanged, false},
+	Rewrite:            {"rewrite", Rewritten, true},
+	Compare:            {"compare", Compared, false},
+	Promote:            {"promote", MemberChanged, false},
+	Sample:             {"sample", Sampled, false},
+	WriteToken:         {"write-token", TokenWritten, false},
+	DiscardOldWALs:     {"tidy", OldWALsDiscarded, true},
+	TransferLeadership: {"take-lead", MemberChanged, true},
+	RemoveVoter:        {"remove-voter", MemberChanged, false},
+	UpdateURLs:         {"update-urls", MemberChanged, false},
+	SendVote:           {"send-vote", MessageSaved, true},
+	SendRemoval:        {"send-removal", MessageSaved, true},
+	SendCommit:         {"send-commit", MessageSaved, true},
+	RepairRaft:         {"repair-raft", RaftRepaired, true},
+	Halt:               {"halt", Halted, true},
+	Evict:              {"evict", Halted, true},
 }
 
 func (k ActionKind) String() string {
 	if k >= numActions {
 		return "unknown"
 	}
-	return actionNames[k]
+	return actionTable[k].name
 }
 
 // MarshalText makes actions readable in JSON.
@@ -123,14 +151,10 @@ func (k ActionKind) onArbiter() bool { return k == ReadRecord || k == Swap }
 // Touches says whether the action stops, restarts or sends a message to etcd, transfers the
 // leadership, or changes the data directory. Such an action names the operation that it is for, and
 // is emitted only if the table of refusals allows that one.
-func (k ActionKind) Touches() bool {
-	switch k {
-	case Stop, Restart, Halt, Evict, SendVote, SendRemoval, SendCommit, TransferLeadership,
-		Append, Undo, Rewrite, RepairRaft, DiscardOldWALs:
-		return true
-	}
-	return false
-}
+func (k ActionKind) Touches() bool { return actionTable[k].touches }
+
+// Reply is the kind of event that answers an action.
+func (k ActionKind) Reply() EventKind { return actionTable[k].reply }
 
 // Action is one thing to do. Only the fields that its kind names are set.
 type Action struct {
@@ -261,49 +285,4 @@ type Event struct {
 	RecordID string // a fresh record ID, for Create
 	FreshID  uint64 // a member ID that was never used, not zero (P18, P31)
 	Random   uint32 // a random number
-}
-
-// Reply is the kind of event that answers an action.
-func (k ActionKind) Reply() EventKind {
-	switch k {
-	case ReadRecord:
-		return RecordRead
-	case Swap:
-		return Swapped
-	case PrereadWAL:
-		return WALPreread
-	case Stop:
-		return Stopped
-	case ReadData:
-		return DataRead
-	case Append:
-		return Appended
-	case Undo:
-		return Undone
-	case Release:
-		return Released
-	case Restart:
-		return Restarted
-	case ListMembers:
-		return Listed
-	case RemoveLearner, AddLearner, Promote, TransferLeadership, RemoveVoter, UpdateURLs:
-		return MemberChanged
-	case Rewrite:
-		return Rewritten
-	case Compare:
-		return Compared
-	case Sample:
-		return Sampled
-	case WriteToken:
-		return TokenWritten
-	case DiscardOldWALs:
-		return OldWALsDiscarded
-	case SendVote, SendRemoval, SendCommit:
-		return MessageSaved
-	case RepairRaft:
-		return RaftRepaired
-	case Halt, Evict:
-		return Halted
-	}
-	return NoEvent
 }

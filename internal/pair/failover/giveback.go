@@ -10,15 +10,8 @@ import (
 // claim instead (P21). checkGiveBack decides, under the locks.
 func (m *machine) giveBack() bool {
 	s := &m.s
-	if !s.etcdFailsToStart() || !m.holdsUnconfirmedClaim() || s.LocalRetryBackoff > 0 {
-		return false
-	}
-	if !m.emit(Action{Kind: Stop, For: ToGiveBack}) {
-		return false
-	}
-	s.Section = GiveBack
-	m.enter(Stopping)
-	return true
+	due := s.etcdFailsToStart() && m.holdsUnconfirmedClaim() && s.LocalRetryBackoff == 0
+	return due && m.beginSection(GiveBack, ToGiveBack)
 }
 
 // etcdFailsToStart says whether no etcd has run for so long that none is expected any more.
@@ -72,7 +65,7 @@ func (m *machine) undo() {
 		return
 	}
 	m.emit(Action{Kind: Undo, For: ToGiveBack, Own: s.LastClaim})
-	m.enter(Appending)
+	m.enter(Appending, None)
 }
 
 func (m *machine) onUndone() {

@@ -134,7 +134,11 @@ func (s *State) IsForgotten() bool {
 // IsSingle says whether this member leads a cluster that has never been a pair, and nothing else is
 // wrong. It has a record only from the moment when a learner is ready to join it (P3).
 func (s *State) IsSingle() bool {
-	return s.Phase == Alone && s.relation() == unbound && (s.Why == RecordAbsent || s.Why == None)
+	if s.Phase != Alone || s.relation() != unbound || s.Obs.Etcd == EtcdUnobservable {
+		return false
+	}
+	why := (&machine{s: *s}).whyAlone()
+	return why == RecordAbsent || why == None
 }
 
 // WithNobody are the members in a single member's first token. An older token that named the

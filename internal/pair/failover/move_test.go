@@ -227,14 +227,18 @@ func TestSingleMember(t *testing.T) {
 		edit func(s *State)
 		want bool
 	}{
-		"there is no record":          {func(*State) {}, true},
-		"a join has made one":         {func(s *State) { s.Why = None }, true},
-		"the store does not answer":   {func(s *State) { s.Why = RecordUnavailable }, false},
+		"there is no record": {func(*State) {}, true},
+		"a join has made one": {func(s *State) {
+			s.RecStatus = Readable
+			s.Rec.Survivor.ID = s.Obs.Member
+		}, true},
+		"the store does not answer":   {func(s *State) { s.RecStatus = Unavailable }, false},
+		"its etcd cannot be seen":     {func(s *State) { s.Obs.Etcd = EtcdUnobservable }, false},
 		"it has been in a pair":       {func(s *State) { s.Tok = baseData().Token }, false},
 		"its token is not read yet":   {func(s *State) { s.TokenKnown = false }, false},
 		"a new pair, without a token": {func(s *State) { s.Phase = Leading }, false},
 	} {
-		s := State{Phase: Alone, Why: RecordAbsent, View: View{TokenKnown: true}}
+		s := State{Phase: Alone, View: View{TokenKnown: true, RecStatus: Absent, Obs: Obs{Member: 1}}}
 		c.edit(&s)
 		same(t, name, s.IsSingle(), c.want)
 	}

@@ -323,7 +323,7 @@ func TestNamesOfNothing(t *testing.T) {
 	if ks := EventKinds(); len(ks) != int(numEvents)-1 || ks[0] != Tick {
 		t.Errorf("events %v", ks)
 	}
-	if NoAction.Reply() != NoEvent || numActions.Reply() != NoEvent {
+	if NoAction.Reply() != NoEvent {
 		t.Error("what is no action is answered")
 	}
 	for want, v := range map[string]interface{ MarshalText() ([]byte, error) }{"stop": Stop, "tick": Tick, "fenced": Fenced, "clone": Clone} {

@@ -1,5 +1,7 @@
 package failover
 
+import "cmp"
+
 // Phase is what an agent is doing. It follows from the member's data, the record and what etcd
 // says, so it need not be stored: only Persistent outlives the process.
 type Phase uint8
@@ -73,9 +75,9 @@ func (p Phase) WorksOnData() bool { return p.hasSection() || p == Releasing || p
 // awaitsReply says whether only a reply ends the phase. One always comes.
 func (p Phase) awaitsReply() bool { return p.WorksOnData() || p == Joining }
 
-// enter changes the phase, and resets what belonged to the last one. That includes Why, so a caller
-// sets Why afterwards.
-func (m *machine) enter(p Phase) {
+// enter changes the phase, and resets what belonged to the last one. why is what the agent reports
+// from now on.
+func (m *machine) enter(p Phase, why Reason) {
 	s := &m.s
 	if p == Lost && s.Phase != Lost && !s.Phase.Rejoins() {
 		m.countLoss()
@@ -94,10 +96,10 @@ func (m *machine) enter(p Phase) {
 		s.Retried = false
 	}
 	s.Phase = p
-	s.Why = None
+	s.Why = why
 	s.Lacks = None
 	if p == Lost {
-		s.Why = NamedOther
+		s.Why = cmp.Or(why, NamedOther)
 		s.Permit = false // it rested on an older record
 	}
 }

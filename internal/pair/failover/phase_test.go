@@ -15,7 +15,7 @@ func TestPhasesOfARejoin(t *testing.T) {
 func TestNoteIsDueInANewRole(t *testing.T) {
 	for p, want := range map[Phase]bool{Leading: true, Alone: true, Following: false} {
 		m := machine{s: representative(Leaderless), e: Event{Kind: RecordRead}}
-		m.enter(p)
+		m.enter(p, None)
 		same(t, p.String(), m.noteDue(), want)
 	}
 }

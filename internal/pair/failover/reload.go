@@ -57,19 +57,17 @@ func (s State) Reloaded(r Reload) (State, []Action) {
 		m.allowStart(Action{})
 	case r.NewMode: // it never got the locks, as is so for an agent that observes
 		m.s.CriticalSection = CriticalSection{}
-		m.enter(Starting)
+		m.enter(Starting, None)
 	}
 	return m.s, m.out
 }
 
 func (s *State) convertTimers(from, to uint64) {
-	for _, ticks := range []*uint32{
+	backoffs := s.Backoffs.all()
+	for _, ticks := range append(backoffs[:],
 		&s.NoLeader, &s.PeerLost, &s.PeerBack, &s.DownTicks, &s.SectionTicks, &s.BothArmed,
-		&s.RecordAge, &s.ListAge, &s.NoteAge, &s.TokenAge, &s.LossAge,
-		&s.LocalRetryBackoff, &s.StopWait, &s.JoinWait, &s.EtcdWriteBackoff,
-		&s.SwapWait, &s.RestartWait,
-		&s.UpdateURLsBackoff, &s.Downtime,
-	} {
+		&s.RecordAge, &s.ListAge, &s.NoteAge, &s.TokenAge, &s.LossAge, &s.Downtime,
+	) {
 		*ticks = uint32((uint64(*ticks)*from + to/2) / to)
 	}
 }
@@ -92,12 +90,6 @@ func (s *State) forgetRecord() {
 // a claim would wait for minutes after the change to enforce.
 func (s *State) forgetAttempts() {
 	s.StopLimits = StopLimits{}
-	s.StopWait = 0
-	s.LocalRetryBackoff = 0
-	s.RestartWait = 0
-	s.JoinWait = 0
-	s.EtcdWriteBackoff = 0
-	s.UpdateURLsBackoff = 0
-	s.SwapWait = 0
+	s.Backoffs = Backoffs{}
 	s.SwapWhy = None
 }

@@ -2,6 +2,7 @@ package failover
 
 import (
 	"reflect"
+	"slices"
 	"testing"
 
 	"twok/arbiter"
@@ -12,13 +13,15 @@ func TestReloadKeepsEveryTimer(t *testing.T) {
 	s.Downtime = 10
 	s.RecentLosses = 3
 	timers := reflect.ValueOf(&s.Timers).Elem()
-	for i := range timers.NumField() {
-		timers.Field(i).SetUint(10)
+	fields := slices.DeleteFunc(reflect.VisibleFields(timers.Type()),
+		func(f reflect.StructField) bool { return f.Anonymous })
+	for _, f := range fields {
+		timers.FieldByIndex(f.Index).SetUint(10)
 	}
 	s, actions := s.Reloaded(Reload{Params: testParams, OldTick: 100, NewTick: 50})
-	for i := range timers.NumField() {
-		if ticks := timers.Field(i).Uint(); ticks != 20 {
-			t.Errorf("%s is %d ticks of half the length, want 20", timers.Type().Field(i).Name, ticks)
+	for _, f := range fields {
+		if ticks := timers.FieldByIndex(f.Index).Uint(); ticks != 20 {
+			t.Errorf("%s is %d ticks of half the length, want 20", f.Name, ticks)
 		}
 	}
 	if s.Downtime != 20 || s.RecentLosses != 3 || len(actions) > 0 {
@@ -92,8 +95,7 @@ func TestReloadForgetsTheOldArbiter(t *testing.T) {
 
 func TestNewModeEndsThePausesAfterFailures(t *testing.T) {
 	s := State{P: testParams, Phase: Leaderless, StopLimits: StopLimits{Refused: LockFailed, StopBackoffExponent: 4}}
-	s.Timers = Timers{NoLeader: 7, StopWait: 500, LocalRetryBackoff: 500, RestartWait: 500, JoinWait: 500,
-		EtcdWriteBackoff: 500, UpdateURLsBackoff: 500, SwapWait: 500}
+	s.Timers = Timers{NoLeader: 7, Backoffs: Backoffs{500, 500, 500, 500, 500, 500}}
 	s.SwapWhy = SwapUnknown
 	s, _ = s.Reloaded(Reload{Params: testParams, OldTick: 1, NewTick: 1, NewMode: true})
 	same(t, "the timers", s.Timers, Timers{NoLeader: 7})
@@ -124,7 +126,7 @@ func TestReloadTakesTheSettings(t *testing.T) {
 
 func TestReloadRoundsToTheNearestTick(t *testing.T) {
 	for ticks, want := range map[uint32]uint32{14: 1, 15: 2, 24: 2} {
-		s := State{Timers: Timers{StopWait: ticks}}
+		s := State{Timers: Timers{Backoffs: Backoffs{StopWait: ticks}}}
 		s, _ = s.Reloaded(Reload{OldTick: 10, NewTick: 100})
 		same(t, "ticks of ten times the length", s.StopWait, want)
 	}

@@ -77,8 +77,8 @@ func heldFor(voter State, silence uint32, rec arbiter.Record) int {
 	s, _ := Step(voter, Event{Kind: Tick, Ticks: silence, Obs: o})
 	s.Rec = rec
 	m := machine{s: s}
-	m.enter(Lost)
-	m.enter(Joining)
+	m.enter(Lost, None)
+	m.enter(Joining, None)
 	m.s.SiteAction = AddLearner
 	s, _ = Step(m.s, Event{Kind: MemberChanged, Outcome: Done, ID: idC})
 	o.LossyLink = true

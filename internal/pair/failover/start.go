@@ -121,10 +121,7 @@ func (m *machine) checkStart() bool {
 	if start.WhyNot() == None || start.Blank || start.Serves || !comes {
 		return false
 	}
-	if m.emit(Action{Kind: Stop, For: ToKeepDown}) {
-		s.Section = StartCheck
-		m.enter(Stopping)
-	}
+	m.beginSection(StartCheck, ToKeepDown)
 	return true
 }
 

@@ -182,7 +182,7 @@ type State struct {
 	P     Params
 	Phase Phase
 	// Why is the reason that the agent reports: what the phase waits for, or what keeps the member
-	// from being armed. Entering a phase resets it. It is for people, so the core never reads it.
+	// from being armed. Entering a phase resets it. It is for people, so no decision rests on it.
 	Why Reason
 	// Lacks is what the pair lacks to be whole, in Following and Leading. It outlasts a tick at which
 	// the local member list cannot be read.

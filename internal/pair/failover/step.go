@@ -142,7 +142,7 @@ func (m *machine) resumeCriticalSection() {
 	reads := s.CallsArbiter() || s.Phase == Preparing && s.Locked
 	pauses := s.Retried && s.RecordAge < s.P.ListInterval
 	if reads && !pauses && s.SiteAction == NoAction && s.ArbiterAction == NoAction {
-		s.FreshRead = m.emit(Action{Kind: ReadRecord})
+		m.readFresh()
 	}
 }
 
@@ -178,7 +178,7 @@ func (m *machine) updatePhase() {
 		next = Leaderless
 	}
 	if next != s.Phase {
-		m.enter(next)
+		m.enter(next, None)
 	}
 }
 
@@ -290,7 +290,7 @@ func (m *machine) onSiteReply(kind ActionKind) {
 	case TransferLeadership, RemoveVoter:
 		s.EtcdWriteBackoff = s.P.ListInterval // the next observation shows the outcome
 	case UpdateURLs:
-		s.UpdateURLsBackoff = max(s.P.MinRun/4, 1) // the local member list will show the outcome
+		s.JoinWait = max(s.P.MinRun/4, 1) // the local member list will show the outcome
 	case WriteToken:
 		m.onTokenWritten()
 	case DiscardOldWALs:

@@ -6,6 +6,27 @@ import (
 	"twok/arbiter"
 )
 
+// beginSection has etcd stopped for a critical section, and says whether the table and the slot
+// allowed that.
+func (m *machine) beginSection(section Section, op Operation) bool {
+	if !m.emit(Action{Kind: Stop, For: op}) {
+		return false
+	}
+	m.s.Section = section
+	m.enter(Stopping, None)
+	return true
+}
+
+// beginDeciding reads the record for a section that has the locks, or is live.
+func (m *machine) beginDeciding(section Section) {
+	m.s.Section = section
+	m.enter(Deciding, None)
+	m.readFresh()
+}
+
+// readFresh begins a read of the record on which a claim or a rejoin may rest (P7).
+func (m *machine) readFresh() { m.s.FreshRead = m.emit(Action{Kind: ReadRecord}) }
+
 // onStopped continues the claim or the rejoin, if the locks were taken.
 func (m *machine) onStopped() {
 	s := &m.s
@@ -17,14 +38,13 @@ func (m *machine) onStopped() {
 			m.abortSection(LockFailed)
 			return
 		}
-		m.enter(Deciding)
-		s.FreshRead = m.emit(Action{Kind: ReadRecord})
+		m.beginDeciding(s.Section)
 	case Preparing:
 		if !s.Locked {
 			m.abortRejoin(LockFailed)
 			return
 		}
-		s.FreshRead = m.emit(Action{Kind: ReadRecord})
+		m.readFresh()
 	case Fenced:
 		// If the locks were not taken, stepFenced asks again.
 	}
@@ -37,7 +57,7 @@ func (m *machine) onRecordDeciding() {
 	case s.SiteAction != NoAction:
 		return // the data are being read already
 	case !s.FreshRead:
-		s.FreshRead = m.emit(Action{Kind: ReadRecord})
+		m.readFresh()
 	case s.RecStatus == Unavailable && m.retryCall(): // resumeCriticalSection reads again
 	case s.RecStatus != Readable && (s.Section != StartCheck || s.arbiterIsSilent()):
 		m.abortSection(s.RecStatus.Reason())
@@ -137,7 +157,7 @@ func (m *machine) decideClaim() {
 		m.abortSection(SwapUnknown)
 		return
 	}
-	m.enter(Claiming)
+	m.enter(Claiming, None)
 }
 
 // retryCall says whether a call to the arbiter that failed under the locks is repeated, and notes
@@ -211,7 +231,7 @@ func (m *machine) startAppend() {
 		m.abortSection(AppendFailed)
 		return
 	}
-	m.enter(Appending)
+	m.enter(Appending, None)
 }
 
 // onAppended has the record read once more before etcd may start (P7, P16).
@@ -226,7 +246,7 @@ func (m *machine) onAppended() {
 	if m.s.NewID != 0 {
 		m.s.Data.Member = m.s.NewID // the WAL carries it by now
 	}
-	m.enter(Rechecking)
+	m.enter(Rechecking, None)
 	m.emit(Action{Kind: ReadRecord})
 }
 
@@ -320,8 +340,7 @@ func (m *machine) abortSection(why Reason) {
 		s.LocalRetryBackoff = s.StopWait // unlike StopWait, it counts while etcd is down
 	}
 	if s.Fence.Held() { // etcd was down before, and stays so (P16)
-		m.enter(Fenced)
-		s.Why = why
+		m.enter(Fenced, why)
 		return
 	}
 	m.allowStart(Action{})

@@ -2,9 +2,8 @@ package failover
 
 // fence stops etcd, unless the locks are held already, and keeps it down (P10, P16).
 func (m *machine) fence(why Reason) {
-	m.enter(Fenced)
+	m.enter(Fenced, why)
 	m.keepDown(why)
-	m.s.Why = why
 	m.lockFenced()
 }
 
@@ -25,7 +24,7 @@ func (m *machine) allowStart(release Action) bool {
 	if !m.release(release) {
 		return false
 	}
-	m.enter(Releasing)
+	m.enter(Releasing, None)
 	return true
 }
 
@@ -36,7 +35,7 @@ func (m *machine) stepFenced() {
 		return
 	}
 	if s.Obs.LockLost && m.unlock(Action{}) { // the new data get a check of their own
-		m.enter(Releasing)
+		m.enter(Releasing, None)
 		return
 	}
 	if s.Fence.Why == StartWaits {
@@ -55,8 +54,7 @@ func (m *machine) stepFenced() {
 		if m.hasOrder() {
 			s.Section = OrderedClaim
 		}
-		m.enter(Deciding)
-		s.FreshRead = m.emit(Action{Kind: ReadRecord})
+		m.beginDeciding(s.Section)
 		return
 	}
 	if s.Locked && s.Fence.endsWithRejoin() && s.ListAge >= s.P.ListInterval && s.JoinWait == 0 {

@@ -54,14 +54,7 @@ func (m *machine) runOrder() bool {
 		s.Why = why
 		return false
 	}
-	if !m.emit(Action{Kind: Stop, For: ToRunOrder}) {
-		return false
-	}
-	s.Section = OrderedClaim
-	s.StopStart = s.Obs.StartID
-	s.StopVer = s.RecordVersion
-	m.enter(Stopping)
-	return true
+	return m.stopForClaim(OrderedClaim, ToRunOrder)
 }
 
 // whyOrderWaits returns why etcd is not stopped for an order now, or None. Nobody leads, so there
@@ -100,9 +93,7 @@ func (m *machine) restore() {
 func (m *machine) onRestored() {
 	m.s.Data = Data{}
 	m.s.Locked = false
-	if m.e.Outcome != Done || !m.emit(Action{Kind: Stop, For: ToRunOrder}) {
+	if m.e.Outcome != Done || !m.beginSection(OrderedClaim, ToRunOrder) {
 		m.abortSection(RewriteFailed)
-		return
 	}
-	m.enter(Stopping)
 }

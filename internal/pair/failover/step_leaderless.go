@@ -36,7 +36,7 @@ func (m *machine) stepLeaderless() {
 	case claimNow:
 		// A call that is still in flight may mean that the arbiter is unreachable too. Then a stop gains
 		// nothing.
-		if m.beginLive() || s.ArbiterAction == NoAction && m.stopForClaim(ToStopForClaim) {
+		if m.beginLive() || s.ArbiterAction == NoAction && m.stopForClaim(RestartClaim, ToStopForClaim) {
 			return
 		}
 	case why == None && m.claimWait(headStarts) > p.ClaimAfter && s.PeerLost >= p.ClaimAfter:
@@ -84,15 +84,14 @@ func (m *machine) onRecordLeaderless() {
 }
 
 // stopForClaim has etcd stopped, and says whether the table and the slot allowed that.
-func (m *machine) stopForClaim(op Operation) bool {
+func (m *machine) stopForClaim(section Section, op Operation) bool {
 	s := &m.s
-	if !m.emit(Action{Kind: Stop, For: op}) {
+	if !m.beginSection(section, op) {
 		return false
 	}
 	s.PeerGone = !s.Obs.PeerReachable // the claim is cut short only if the peer comes back later
 	s.StopStart = s.Obs.StartID
 	s.StopVer = s.RecordVersion
-	m.enter(Stopping)
 	return true
 }
 
@@ -129,6 +128,14 @@ func (m *machine) usualWait(headStarts uint32) uint32 {
 func (m *machine) claimWait(headStarts uint32) uint32 {
 	o, p := &m.s.Obs, m.s.P
 	return m.usualWait(headStarts) + min(p.handicap(o), p.longestHeadStart(o))
+}
+
+// ClaimWait is claimWait for the status. It leaves out the arbiter's delay, which changes with each
+// call, and never changes the order of the two agents.
+func (s *State) ClaimWait() uint32 {
+	m := machine{s: *s}
+	m.s.Obs.ArbiterDelay = 0
+	return m.claimWait(m.headStarts())
 }
 
 // outageWait is how long it bears outages beside a member that answers. The two agents then count

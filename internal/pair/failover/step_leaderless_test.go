@@ -79,3 +79,24 @@ func TestNoStopWhileASurvivorStarts(t *testing.T) {
 	s.StopWait, s.WALCheck = 5, DataUnchecked
 	same(t, "the reason", asking((*machine).precheckClaim)(s), NoLeader)
 }
+
+// The status orders the members by these waits.
+func TestClaimWait(t *testing.T) {
+	for name, c := range map[string]struct {
+		obs   Obs
+		leads bool
+		want  uint32
+	}{
+		"the leader":          {Obs{}, true, 50},
+		"the follower":        {Obs{ArbiterDelay: 4}, false, 53},
+		"an older follower":   {Obs{Version: 1, PeerVersion: 2}, false, 50},
+		"a newer leader":      {Obs{Version: 2, PeerVersion: 1}, true, 53},
+		"an impaired leader":  {Obs{Impaired: true}, true, 56},
+		"an untested restart": {Obs{NextStartUntested: true}, true, 56},
+	} {
+		s := State{P: Params{ClaimAfter: 50, HeadStart: 3}}
+		s.Obs = c.obs
+		s.WasLeader = c.leads
+		same(t, name, s.ClaimWait(), c.want)
+	}
+}

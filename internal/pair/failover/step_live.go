@@ -23,10 +23,8 @@ func (m *machine) beginLive() bool {
 	case s.SiteAction != NoAction || s.ArbiterAction != NoAction:
 		return true
 	}
-	s.Section = LiveClaim
 	s.Serving = Admitted // it may never have had a leader, and will have its first one alone
-	m.enter(Deciding)
-	s.FreshRead = m.emit(Action{Kind: ReadRecord})
+	m.beginDeciding(LiveClaim)
 	return true
 }
 
@@ -75,7 +73,7 @@ func (m *machine) send(message Action) {
 		m.abortSection(m.refusal(ToChangeData))
 		return
 	}
-	m.enter(Appending)
+	m.enter(Appending, None)
 }
 
 // livePause is the time between two live claims. It is short, because they disturb nobody (P30).
@@ -104,7 +102,7 @@ func (m *machine) onMessageSaved(message ActionKind) {
 	case message == SendVote && voted && saved.Last == s.Data.Last:
 		m.send(Action{Kind: SendRemoval, After: s.Data.Last, ID: s.Data.Confs.Remove[0]})
 	case message == SendRemoval && voted && saved.Last == fork:
-		m.enter(Rechecking)
+		m.enter(Rechecking, None)
 		m.emit(Action{Kind: ReadRecord})
 	case message == SendCommit && saved.Commit >= fork.Index:
 		m.completeClaim()
@@ -125,7 +123,7 @@ func (m *machine) onMessageNotSaved() {
 	}
 	s.forgetLive()
 	s.Fallback = FallbackNotSaved
-	if !m.stopForClaim(ToFinishClaim) {
+	if !m.stopForClaim(RestartClaim, ToFinishClaim) {
 		m.endLive(m.refusal(ToFinishClaim))
 	}
 }
@@ -134,8 +132,7 @@ func (m *machine) onMessageNotSaved() {
 func (m *machine) endLive(why Reason) {
 	s := &m.s
 	s.forgetLive()
-	m.enter(Leaderless)
-	s.Why = why
+	m.enter(Leaderless, why)
 }
 
 func (s *State) forgetLive() {

@@ -58,7 +58,7 @@ func (m *machine) unlockIfHalted() bool {
 	if !needless || s.Obs.StartState != StartStopped || !m.unlock(Action{Halted: true}) {
 		return false
 	}
-	m.enter(Releasing)
+	m.enter(Releasing, None)
 	return true
 }
 

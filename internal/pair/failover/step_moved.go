@@ -7,7 +7,7 @@ func (m *machine) updateURLs() {
 	s := &m.s
 	voter := s.Phase == Alone || s.Whole()
 	canWrite := voter && s.Obs.Etcd == EtcdHasLeader && !s.Obs.Learner
-	if canWrite && s.Obs.PeerURLsChanged && s.UpdateURLsBackoff == 0 {
+	if canWrite && s.Obs.PeerURLsChanged && s.JoinWait == 0 {
 		m.emit(Action{Kind: UpdateURLs, ID: m.self()})
 	}
 }

@@ -33,11 +33,9 @@ func (m *machine) onListed() {
 				s.Why = DiskBlank
 			}
 		case Joining:
-			m.enter(m.waitingPhase())
-			s.Why = SurvivorSilent
+			m.enter(m.waitingPhase(), SurvivorSilent)
 		case CatchingUp, Promoting:
-			m.enter(CatchingUp)
-			s.Why = SurvivorSilent
+			m.enter(CatchingUp, SurvivorSilent)
 			s.Promotion.leave(HashesEqual)
 		case Fenced:
 			m.onRecordFenced() // in a partition this call nearly always had the slot at the last read
@@ -64,8 +62,7 @@ func (m *machine) onListed() {
 			m.finishRejoin()
 		case Joining, Lost:
 			// It is a voter, again or still, and waits for its leader and its token.
-			m.enter(m.waitingPhase())
-			s.Why = cmp.Or(s.Fence.Why, NamedOther)
+			m.enter(m.waitingPhase(), cmp.Or(s.Fence.Why, NamedOther))
 		}
 	case ListedLearner:
 		s.Removal = NotRemoved
@@ -74,8 +71,7 @@ func (m *machine) onListed() {
 			// A learner that lost its log would break what it has told the leader. So it needs another ID.
 			if m.emit(Action{Kind: RemoveLearner, ID: m.self()}) {
 				s.OldData = Unusable
-				m.enter(Joining)
-				s.Why = StartFailed
+				m.enter(Joining, StartFailed)
 			}
 		case s.Phase == CatchingUp:
 			if wasSilent {
@@ -87,12 +83,12 @@ func (m *machine) onListed() {
 			m.allowStart(Action{})
 		case s.Fence.Held(): // the locks are being taken
 		default:
-			m.enter(CatchingUp) // a promotion has not happened, so compare again
+			m.enter(CatchingUp, None) // a promotion has not happened, so compare again
 		}
 	case NotListed:
 		if m.isForced() { // the list is of the overridden history
 			if s.Phase == Joining {
-				m.enter(m.waitingPhase())
+				m.enter(m.waitingPhase(), None)
 			}
 			return
 		}
@@ -140,7 +136,7 @@ func (m *machine) finishRejoin() {
 	s.NewID = 0
 	s.NoLeader = 0
 	s.Promotion = Promoted
-	m.enter(Leaderless)
+	m.enter(Leaderless, None)
 }
 
 // waitingPhase is the phase in which this member waits for the survivor.
@@ -169,20 +165,18 @@ func (m *machine) beginRejoin() {
 		return
 	}
 	if s.JoinWait > 0 {
-		m.enter(m.waitingPhase())
-		s.Why = m.waitingReason()
+		m.enter(m.waitingPhase(), m.waitingReason())
 		return
 	}
 	if s.Phase == Leaderless {
-		m.enter(Lost) // a loss
+		m.enter(Lost, None) // a loss
 	}
 	if why := m.refusal(ToRejoin); why != None {
 		leftAlone := s.Obs.StartState == StartStopped && !s.mayLeadAlone()
 		if why == Drained && !m.endHandOver() && !s.Fence.Held() && !leftAlone {
 			m.fenceRemoved(Overridden) // or the removed etcd would crash-loop for days
 		}
-		m.enter(m.waitingPhase())
-		s.Why = m.reportedRefusal(why)
+		m.enter(m.waitingPhase(), m.reportedRefusal(why))
 		if why == NotConfirmed || why == NamedOther || why == RemovedByHand { // the record may be stale
 			m.emit(Action{Kind: ReadRecord})
 		}
@@ -192,26 +186,25 @@ func (m *machine) beginRejoin() {
 		if !s.Fence.Held() && s.mayLeadAlone() {
 			m.fenceRemoved(Overridden)
 		}
-		m.enter(m.waitingPhase())
-		s.Why = EtcdDown
+		m.enter(m.waitingPhase(), EtcdDown)
 		return
 	}
 	if s.invited() {
 		if m.emit(Action{Kind: Stop, For: ToRejoin}) {
 			s.NewID = l.Leftover
 			s.LossAge = s.P.HoldWindow // no hold-down
-			m.enter(Preparing)
+			m.enter(Preparing, None)
 		}
 		return
 	}
 	if l.Leftover != 0 {
 		if m.emit(Action{Kind: RemoveLearner, ID: l.Leftover}) {
-			m.enter(Joining)
+			m.enter(Joining, None)
 		}
 		return
 	}
 	if m.emit(Action{Kind: AddLearner}) {
-		m.enter(Joining)
+		m.enter(Joining, None)
 	}
 }
 
@@ -238,7 +231,7 @@ func (m *machine) onMemberChanged(kind ActionKind) {
 		s.NewID = m.e.ID
 		s.LossAge = 0 // the hold-down begins
 		if m.emit(Action{Kind: Stop, For: ToRejoin}) {
-			m.enter(Preparing)
+			m.enter(Preparing, None)
 			return
 		}
 		s.NewID = 0 // the learner is a leftover by now
@@ -285,7 +278,7 @@ func (m *machine) onRecordPreparing() {
 		return
 	}
 	if !s.FreshRead {
-		s.FreshRead = m.emit(Action{Kind: ReadRecord})
+		m.readFresh()
 		return
 	}
 	if why := m.refusal(ToRejoin); why != None && s.RecStatus == Readable {
@@ -364,14 +357,12 @@ func (m *machine) abortRejoin(why Reason) {
 	s.JoinWait = uint32(min(uint64(s.P.MinRun/4)<<s.StopBackoffExponent, uint64(s.P.MaxRun)))
 	s.StopBackoffExponent = min(s.StopBackoffExponent+1, 16)
 	if s.Obs.Blank { // etcd must not start on an empty directory
-		m.enter(Lost)
-		s.Why = why
+		m.enter(Lost, why)
 		return
 	}
 	if s.Fence.Held() {
 		s.Locked = s.Locked && why != LockFailed
-		m.enter(Fenced)
-		s.Why = why
+		m.enter(Fenced, why)
 		return
 	}
 	m.release(Action{})
@@ -390,8 +381,7 @@ func (m *machine) finishPreparing() {
 	s.Removal = NotRemoved
 	s.NewID = 0
 	s.Promotion = NotCompared
-	m.enter(CatchingUp)
-	s.Why = CatchingUpLog
+	m.enter(CatchingUp, CatchingUpLog)
 }
 
 // stepCatchingUp compares the learner's key space with the survivor's, and then promotes it (P12).
@@ -474,7 +464,7 @@ func (m *machine) onCompared() {
 		s.Promotion = HashesEqual
 		s.Why = why
 	default:
-		m.enter(Promoting)
+		m.enter(Promoting, None)
 		m.promote()
 	}
 }

@@ -42,7 +42,7 @@ func TestPeerURLsAreUpdated(t *testing.T) {
 	for minRun, want := range map[uint32]uint32{0: 1, 60: 15} {
 		base.P.MinRun = minRun
 		next, _ := replied(base, UpdateURLs, Event{Outcome: Done})
-		same(t, fmt.Sprint("the back-off with a min-run of ", minRun), next.UpdateURLsBackoff, want)
+		same(t, fmt.Sprint("the back-off with a min-run of ", minRun), next.JoinWait, want)
 	}
 }
 

@@ -33,8 +33,11 @@ type Timers struct {
 	// of its rejoin. At HoldWindow earlier losses are forgotten.
 	LossAge uint32
 
-	// The back-offs count down. The action that each one names waits until it is zero.
+	Backoffs
+}
 
+// Backoffs count down. The action that each one names waits until it is zero.
+type Backoffs struct {
 	// LocalRetryBackoff delays the next action PrereadWAL after one that failed. It also delays the
 	// next attempt at an order or at giving a claim back, because unlike StopWait it counts while etcd
 	// is down.
@@ -45,7 +48,8 @@ type Timers struct {
 	// RestartWait delays the next restart for Raft's voters after one, in case that it did not help.
 	RestartWait uint32
 	// JoinWait delays the next step of a rejoin after one that failed. Each of them costs the survivor
-	// a membership change, or a hash of its database.
+	// a membership change, or a hash of its database. It also gives the member list time to show an
+	// update of this member's peer URLs (P28).
 	JoinWait uint32
 	// EtcdWriteBackoff delays the next token write after one that failed. The steps of a drain and the
 	// check for a copy of a disk, which also go through the local etcd, share it.
@@ -53,9 +57,11 @@ type Timers struct {
 	// SwapWait delays the next swap after one that failed or did not show, and after a claim that
 	// needs nothing but the swap. A claim that an append follows has StopWait in its place.
 	SwapWait uint32
-	// UpdateURLsBackoff delays the next update of this member's peer URLs, so that the member list can
-	// show the last one (P28).
-	UpdateURLsBackoff uint32
+}
+
+func (b *Backoffs) all() [6]*uint32 {
+	return [...]*uint32{&b.LocalRetryBackoff, &b.StopWait, &b.RestartWait, &b.JoinWait,
+		&b.EtcdWriteBackoff, &b.SwapWait}
 }
 
 // advanceTimers stores the tick's observation and moves every timer on. All of them saturate, so
@@ -64,7 +70,6 @@ func (m *machine) advanceTimers() {
 	s, o := &m.s, m.e.Obs
 	n := max(m.e.Ticks, 1)
 	up := func(counter, limit uint32) uint32 { return min(counter+min(n, limit), limit) }
-	down := func(counter uint32) uint32 { return counter - min(n, counter) }
 	p := s.P
 	if s.Phase == Leading && o.Etcd == EtcdHasLeader && o.Term != s.Obs.Term {
 		s.NoteAge = p.ConfirmInterval // an election, however short, needs a new commit mark (P15)
@@ -133,13 +138,10 @@ func (m *machine) advanceTimers() {
 	s.NoteAge = up(s.NoteAge, p.ConfirmInterval)
 	s.TokenAge = up(s.TokenAge, max(2*p.TokenRenewAfter, p.ListInterval))
 	s.LossAge = up(s.LossAge, p.HoldWindow)
-	s.RestartWait = down(s.RestartWait)
-	s.JoinWait = down(s.JoinWait)
-	s.EtcdWriteBackoff = down(s.EtcdWriteBackoff)
-	s.LocalRetryBackoff = down(s.LocalRetryBackoff)
-	s.SwapWait = down(s.SwapWait)
-	s.UpdateURLsBackoff = down(s.UpdateURLsBackoff)
-	if o.Etcd == EtcdNoLeader || o.Etcd == EtcdHasLeader {
-		s.StopWait = down(s.StopWait)
+	isUp := o.Etcd == EtcdNoLeader || o.Etcd == EtcdHasLeader
+	for _, wait := range s.Backoffs.all() {
+		if isUp || wait != &s.StopWait {
+			*wait -= min(n, *wait)
+		}
 	}
 }

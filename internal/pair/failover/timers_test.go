@@ -88,8 +88,8 @@ func TestAgesReachEveryInterval(t *testing.T) {
 // Only the wait for the next stop is time that etcd gets to find a leader (P7).
 func TestBackOffsWhileEtcdIsDown(t *testing.T) {
 	waiting := func(ticks uint32) Timers {
-		return Timers{StopWait: 5, LocalRetryBackoff: ticks, RestartWait: ticks, JoinWait: ticks,
-			EtcdWriteBackoff: ticks, SwapWait: ticks, UpdateURLsBackoff: ticks}
+		return Timers{Backoffs: Backoffs{StopWait: 5, LocalRetryBackoff: ticks, RestartWait: ticks,
+			JoinWait: ticks, EtcdWriteBackoff: ticks, SwapWait: ticks}}
 	}
 	for _, etcd := range []EtcdState{EtcdUnreachable, EtcdUnknown, EtcdUnobservable} {
 		s := timed(State{Timers: waiting(5)}, Obs{Etcd: etcd}, 2)

@@ -25,12 +25,13 @@ import (
 
 // Site is what the etcd and the agent of one site answer.
 type Site struct {
-	Etcd    string // "leads", "alone", "follows", "learner", "no-leader"; empty: it does not run
-	Errors  []string
-	Version string
-	Role    failover.Phase // Starting: the agent does not run
-	Why     string         // the agent's reason; empty: none
-	Mode    daemon.Mode
+	Etcd   string // "leads", "alone", "follows", "learner", "no-leader"; empty: it does not run
+	Errors []string
+	Role   failover.Phase // Starting: the agent does not run
+	Why    string         // the agent's reason; empty: none
+	Mode   daemon.Mode
+
+	ClaimWaitMS int64
 }
 
 // Pair is both sites and the record.
@@ -163,12 +164,9 @@ func (s Site) answers(me, other *pb.Member, rec arbiter.Record) (*etcdServer, ag
 		Header: &pb.ResponseHeader{ClusterId: 7, MemberId: me.ID}, Version: "3.6.0", Errors: s.Errors}}
 	st := agent.Status{Name: me.Name, MemberID: arbiter.FormatID(me.ID), Role: s.Role.String(),
 		Reason: s.Why, Generation: rec.Generation, Mode: string(s.Mode), Etcd: agent.EtcdStatus{State: "led"},
-		Version: release.Version,
+		Version: release.Version, ClaimWaitMS: s.ClaimWaitMS,
 		Others: []agent.Other{
 			{ID: arbiter.FormatID(other.ID), Name: other.Name, ClientURLs: other.ClientURLs}}}
-	if s.Version != "" {
-		e.status.Version = s.Version
-	}
 	switch s.Etcd {
 	case "leads":
 		e.status.Leader = me.ID
