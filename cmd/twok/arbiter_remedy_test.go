@@ -21,22 +21,20 @@ func TestRemediesOfTheRecordWork(t *testing.T) {
 	reg, err := httpcas.New(httpcas.Config{URL: b.store + "pair"})
 	b.Must(err)
 	at := []string{"--arbiter", b.store + "pair", "--client-url", b.Site("a").ClientURL}
-	for value, why := range map[string]failover.Reason{
-		"hello": failover.RecordGarbage, `{"format":"twok-record"`: failover.RecordGarbage,
-		" ": failover.RecordEmpty,
-	} {
+	for _, value := range []string{"hello", `{"format":"twok-record"`, " "} {
+		isBlank := value == " "
 		_, v, err := reg.Read(b.WaitContext())
 		b.Must(err)
 		b.Must(reg.CompareAndSwap(b.WaitContext(), v, []byte(value)))
-		if why == failover.RecordGarbage { // it may be somebody else's file
+		if !isBlank { // it may be somebody else's file
 			b.refuses(value, exitTaken, "pass --rebind --yes", "pair", "a", "--rebind")
 		}
-		command := regexp.MustCompile(`arbiter init( --[a-z]+)*`).FindString(why.Remedy())
+		command := regexp.MustCompile(`arbiter init( --[a-z]+)*`).FindString(failover.RecordGarbage.Remedy())
 		_, errs, code := twok(t, append(strings.Fields(command), at...)...)
 		if _, rec := b.read("pair"); code != 0 || rec.ID == "" || !strings.Contains(b.token("a"), rec.ID) {
 			t.Errorf("%q: twok %s: exit %d: %s", value, command, code, errs)
 		}
-		if why == failover.RecordGarbage {
+		if !isBlank {
 			kept := regexp.MustCompile(`twok-record-replaced-\S+`).FindString(errs)
 			if got, err := os.ReadFile(filepath.Clean(kept)); err != nil || string(got) != value {
 				t.Errorf("%q is kept as %q: %v", value, got, err)

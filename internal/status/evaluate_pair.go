@@ -109,8 +109,7 @@ func (ev *evaluation) evaluateArmed(pair []Member, leader string) {
 // cannotWrite says whether the store has not taken this agent's last write. The other agent writes
 // only once a minute, so it may not know yet.
 func (m Member) cannotWrite() bool {
-	return m.says(failover.WriteFailed) || m.says(failover.WriteNotShown) ||
-		m.says(failover.RecordForbidden)
+	return m.says(failover.WriteFailed) || m.says(failover.RecordForbidden)
 }
 
 // hasThirdVoter believes the leader's member list, or else the agents.

@@ -67,7 +67,7 @@ func TestNotArmedWithDamagedWAL(t *testing.T) {
 	p.Must(wal.Close())
 	p.Must(site.StartAgent())
 	h := p.health(site.Name, "has read its data", func(h lab.Health) bool {
-		return h.Armed || h.Reason == "wal-unreadable"
+		return h.Armed || h.Reason == "data-unreadable"
 	})
 	if h.Armed || !strings.Contains(h.Remedy, "read the WAL while etcd is running") {
 		t.Errorf("%+v", h)

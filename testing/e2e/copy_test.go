@@ -56,7 +56,7 @@ func TestCopyElsewhere(t *testing.T) {
 				if now := [2]int{p.etcdPID("a"), p.etcdPID("b")}; now != pids {
 					t.Errorf("the etcds were %v, are %v", pids, now)
 				}
-				if !p.logContains(site, "copy-elsewhere") {
+				if !p.logContains(site, "clone") {
 					t.Errorf("the agent of %s does not say what happened", site)
 				}
 			})

@@ -39,8 +39,8 @@ func TestFirewallBlocksWrites(t *testing.T) {
 		}
 	}
 	for _, site := range lab.Sites {
-		p.reason(site, "write-not-shown")
-		p.statusSays(site, 1, "write-not-shown")
+		p.reason(site, "write-failed")
+		p.statusSays(site, 1, "write-failed")
 	}
 	p.WaitForWrite("a write of the unprotected pair")
 

@@ -345,7 +345,7 @@ func TestForcedByHand(t *testing.T) {
 			}
 			return stdout, stderr
 		}
-		if _, stderr := survive(32); !strings.Contains(stderr, "own-removal") {
+		if _, stderr := survive(32); !strings.Contains(stderr, "named-other") {
 			t.Errorf("without an order: %s", stderr)
 		}
 		p.claim(0, loser, "--data-dir", self.DataDir, "--yes", "--override-live-survivor", "--wait", "0")

@@ -148,8 +148,8 @@ func (r *reader) maintenance() {
 	r.armed()
 
 	r.raw([]byte(" "))
-	r.reason("a", "record-empty")
-	r.reason("b", "record-empty")
+	r.reason("a", "record-garbage")
+	r.reason("b", "record-garbage")
 	r.at("a", r.block("--rebind"))
 	r.armed()
 }

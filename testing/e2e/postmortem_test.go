@@ -166,8 +166,8 @@ func TestPostMortems(t *testing.T) {
 		if err := json.Unmarshal(m.Plan, &ret); err != nil {
 			t.Fatal(err)
 		}
-		if m.Kind != postmortem.KindRejoinEmpty || ret.KeepLog || m.Reason != "wal-unreadable" || m.Generation != rec.Generation ||
-			!strings.Contains(m.After.Kept, "member.set-aside-") || m.Before.Log != nil || m.Before.Data.Problem != "wal-unreadable" {
+		if m.Kind != postmortem.KindRejoinEmpty || ret.KeepLog || m.Reason != "data-unreadable" || m.Generation != rec.Generation ||
+			!strings.Contains(m.After.Kept, "member.set-aside-") || m.Before.Log != nil || m.Before.Data.Problem != "data-unreadable" {
 			t.Errorf("%s: %+v, plan %+v", m.path, m, ret)
 		}
 		if _, err := os.Stat(filepath.Join(m.After.Kept, "snap", "db")); err != nil {

@@ -42,13 +42,13 @@ func TestBadRecordWhileWhole(t *testing.T) {
 		name, reason string
 		value        []byte // nil: none
 	}{
-		{"space", "record-empty", []byte(" \n")},
-		{"no bytes", "record-empty", []byte{}},
+		{"space", "record-garbage", []byte(" \n")},
+		{"no bytes", "record-garbage", []byte{}},
 		{"cut off", "record-garbage", good[:len(good)/2]},
 		{"something else", "record-foreign", []byte(`{"hello": "world"}`)},
 		{"another cluster", "record-foreign", change(func(r *arbiter.Record) { r.ClusterID++ })},
 		{"another record", "record-elsewhere", change(func(r *arbiter.Record) { r.ID = "other" })},
-		{"a newer format", "record-future", future},
+		{"a newer format", "twok-too-old", future},
 		{"deleted", "record-absent", nil},
 	} {
 		p.step(c.name, func() {

@@ -279,7 +279,7 @@ func TestRejoinWithDamagedWAL(t *testing.T) {
 			}
 			// In the padding etcd may take the damage for the end of the log; if its database had
 			// not been written for a while, then the token is gone with what came after.
-			if !strings.Contains(aside[0], "-wal-unreadable-") && !(where == inPadding && strings.Contains(aside[0], "-token-missing-")) {
+			if !strings.Contains(aside[0], "-data-unreadable-") && !(where == inPadding && strings.Contains(aside[0], "-token-missing-")) {
 				t.Errorf("set aside as %s", aside[0])
 			}
 			if where != inPadding { // there etcd starts and writes

@@ -69,15 +69,11 @@ var causes = map[failover.Reason][]failover.ActionKind{
 	failover.RecordForbidden:     {failover.ReadRecord, failover.Swap},
 	failover.RecordMisconfigured: {failover.ReadRecord, failover.Swap},
 	failover.StartWaits:          {failover.ReadRecord, failover.Stop},
-	failover.WriteNotShown:       {failover.Swap},
-	failover.SwapRefused:         {failover.Swap},
-	failover.StateUnwritable:     {failover.Swap},
+	failover.WriteFailed:         {failover.Swap},
 	failover.LockFailed:          {failover.Stop, failover.ReadData},
 	failover.AppendFailed:        {failover.Append, failover.Undo},
-	failover.RewriteFailed:       {failover.Rewrite},
-	failover.WALUnreadable:       {failover.PrereadWAL, failover.ReadData},
-	failover.DatabaseUnreadable:  {failover.ReadData},
-	failover.DataInconsistent:    {failover.ReadData},
+	failover.DataUnwritable:      {failover.Rewrite, failover.Swap},
+	failover.DataUnreadable:      {failover.PrereadWAL, failover.ReadData},
 	failover.TokenTail:           {failover.ReadData},
 }
 

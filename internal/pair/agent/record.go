@@ -96,7 +96,7 @@ func (x *executor) swap(ctx context.Context, act failover.Action, e *failover.Ev
 	if act.Claim {
 		if err := x.stateFile.SetOwnClaim(act.Own); err != nil {
 			e.Outcome = failover.Failed
-			e.Why = failover.StateUnwritable
+			e.Why = failover.DataUnwritable
 			return err
 		}
 		x.postmortem.OnClaim(act.Record)

@@ -92,7 +92,7 @@ func TestClaimIsNotedBeforeItsSwap(t *testing.T) {
 	if err := os.RemoveAll(data); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.swap(t.Context(), failover.Action{Kind: failover.Swap, Claim: true, Record: rec}, &e); err == nil || e.Outcome != failover.Failed || e.Why != failover.StateUnwritable {
+	if err := a.swap(t.Context(), failover.Action{Kind: failover.Swap, Claim: true, Record: rec}, &e); err == nil || e.Outcome != failover.Failed || e.Why != failover.DataUnwritable {
 		t.Errorf("a claim that cannot be noted: %v, %v, %v", e.Outcome, e.Why, err)
 	}
 	if reg.err == nil || reg.err.Error() != "no swap was sent" {

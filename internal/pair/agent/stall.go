@@ -56,12 +56,11 @@ func (f *statusFacts) patienceFor(v verdict, cfg *Config) time.Duration {
 		if !f.comingBack {
 			return 0
 		}
-	case failover.None, failover.AgentStarting, failover.RecordUnread, failover.StoreNotTried,
-		failover.RecordMissing, failover.TokenMissing, failover.TokenBad, failover.TokenMisnamed,
-		failover.TokenLate, failover.TokenPending, failover.ThirdVoterSince, failover.DataUnchecked,
-		failover.NamedOther, failover.NotConfirmed, failover.SwapLost, failover.SwapUnknown,
-		failover.CatchingUpLog, failover.StartFailed, failover.PeerServes, failover.OwnRemoval,
-		failover.LockFailed, failover.AppendFailed, failover.RewriteFailed:
+	case failover.None, failover.RecordUnread, failover.StoreNotTried, failover.RecordMissing,
+		failover.TokenMissing, failover.TokenLate, failover.TokenPending, failover.ThirdVoterSince,
+		failover.DataUnchecked, failover.NamedOther, failover.NotConfirmed, failover.SwapLost,
+		failover.SwapUnknown, failover.CatchingUpLog, failover.StartFailed, failover.PeerServes,
+		failover.LockFailed, failover.AppendFailed, failover.DataUnwritable:
 	default:
 		return 0
 	}

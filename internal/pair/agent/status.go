@@ -123,7 +123,7 @@ func (s Status) checksDiffer(o Status) bool {
 func startingStatus(mode daemon.Mode) Status {
 	st := Status{Role: failover.Starting.String(), Mode: string(mode),
 		Checks: []check.Result{}, Warnings: []string{},
-		facts: statusFacts{mode: mode, why: failover.AgentStarting}}
+		facts: statusFacts{mode: mode, why: failover.RecordUnread}}
 	st.show(st.facts.verdict())
 	return st
 }

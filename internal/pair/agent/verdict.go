@@ -389,7 +389,7 @@ var waitingForByReason = map[failover.Reason]string{
 	failover.StartWaits:     "the record to allow etcd's start",
 	failover.ApplyingLog:    "etcd to apply its log",
 	failover.VoteUnsure:     "the other member's agent to check its Raft configuration",
-	failover.WriteNotShown:  "the store to show a write",
+	failover.WriteFailed:    "the store to accept a write",
 	failover.Drained:        "an administrator to run twok undrain",
 	failover.HandedOver:     "the member that handed over to be started",
 }

@@ -115,7 +115,7 @@ func TestStuck(t *testing.T) {
 		}, 0},
 		{"attempts in a circle", func(n int, _ *Agent, s *failover.State) {
 			s.Phase = []failover.Phase{failover.Joining, failover.Preparing, failover.Lost}[n%3]
-			s.Why = []failover.Reason{failover.None, failover.None, failover.RewriteFailed}[n%3]
+			s.Why = []failover.Reason{failover.None, failover.None, failover.DataUnwritable}[n%3]
 		}, 32},
 		{"a long partition, and then a wait", func(n int, _ *Agent, s *failover.State) {
 			s.Phase, s.Why = failover.Lost, failover.NamedOther

@@ -124,7 +124,7 @@ func (x *executor) rewrite(ctx context.Context, act failover.Action, e *failover
 			// The log can be read, but no copy of it can be verified, so it counts as unreadable (P13).
 			x.log.Warn("the log cannot be kept", zap.Error(err))
 			keep = false
-			why = failover.WALUnreadable
+			why = failover.DataUnreadable
 		default:
 			return err
 		}

@@ -18,7 +18,7 @@ func TestRehearse(t *testing.T) {
 		{"or the new voter", func(d *Data) { d.Confs.Applied.IDs[1] = idC }, DataUnchecked},
 		{"or only a renewal", func(d *Data) { d.Token.Term, d.Token.EntryTerm = 4, 4 }, None},
 		{"the token's entry is gone", func(d *Data) { d.TokenIndex = 0 }, LogCompacted},
-		{"the WAL is damaged", func(d *Data) { *d = Data{Problem: WALUnreadable} }, WALUnreadable},
+		{"the WAL is damaged", func(d *Data) { *d = Data{Problem: DataUnreadable} }, DataUnreadable},
 	} {
 		// Neither a pause nor this member's name in the record hides an answer.
 		rec := baseRecord()
@@ -42,7 +42,7 @@ func TestRefusalDisarmsAndRenews(t *testing.T) {
 		{ThirdVoterSince, None, true},
 		{None, LogCompacted, true},
 		{TokenLate, None, true},
-		{WALUnreadable, DataUnchecked, false},
+		{DataUnreadable, DataUnchecked, false},
 	} {
 		s := representative(Leading)
 		s.P.TokenRenewAfter, s.P.TokenMinEntries = 60, 16

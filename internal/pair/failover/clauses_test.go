@@ -195,7 +195,7 @@ func clauses() (cs []clause) {
 	add("wake: the lower member's turn", Leaderless, func(s *State) { back(s); s.PeerBack = 2 }, tickOf(peer))
 	add("wake: a tick less for it", Leaderless, func(s *State) { back(s); s.PeerBack = 1 }, tickOf(peer))
 	add("wake: the peer was never gone", Leaderless, func(s *State) { back(s); s.PeerGone = false }, tickOf(peer))
-	add("wake: the WAL is unreadable", Leaderless, func(s *State) { back(s); s.WALCheck = WALUnreadable }, tickOf(peer))
+	add("wake: the WAL is unreadable", Leaderless, func(s *State) { back(s); s.WALCheck = DataUnreadable }, tickOf(peer))
 	add("wake: woken", Leaderless, func(s *State) { back(s); s.PeerGone = false }, tickOf(peer))
 	add("wake: paused", Leaderless, func(s *State) { back(s); s.Rec.Pause = true }, tickOf(peer))
 	add("wake: the other's ID not known", Leaderless, back, tickOf(edited(peer, func(o *Obs) { o.PeerID = 0 })))

@@ -48,7 +48,7 @@ func TestKeepLog(t *testing.T) {
 		{"token of the record's generation", func(_ *arbiter.Record, d *Data) { d.Token.Generation = 5 }, TokenGeneration},
 		{"token above the record", func(_ *arbiter.Record, d *Data) { d.Token.Generation = 6 }, TokenGeneration},
 		{"no token", func(_ *arbiter.Record, d *Data) { d.Token = Token{} }, TokenMissing},
-		{"token bad", func(_ *arbiter.Record, d *Data) { d.Token.Bad = true }, TokenBad},
+		{"token bad", func(_ *arbiter.Record, d *Data) { d.Token.Bad = true }, TokenMissing},
 		{"token of another record", func(_ *arbiter.Record, d *Data) { d.Token.RecordID = "other" }, RecordElsewhere},
 		{"alone, applied", func(_ *arbiter.Record, d *Data) { d.Confs = FoldConfs(idB, pairOf(idB), []uint64{idA}, nil) }, Overridden},
 		{"alone in the tail", func(_ *arbiter.Record, d *Data) {
@@ -57,11 +57,11 @@ func TestKeepLog(t *testing.T) {
 		{"own removal in the tail", func(_ *arbiter.Record, d *Data) {
 			d.Confs = FoldConfs(idB, pairOf(idA, idB), nil, []ConfChange{{Kind: ChangeRemove, ID: idB}})
 		}, Overridden},
-		{"a change not understood", func(_ *arbiter.Record, d *Data) { d.Confs.Unknown = true }, UnknownConfChange},
-		{"unreadable", func(_ *arbiter.Record, d *Data) { d.Problem = WALUnreadable }, WALUnreadable},
-		{"applied beyond the log", func(_ *arbiter.Record, d *Data) { d.Last.Index = 95 }, DataInconsistent},
-		{"commit beyond the log", func(_ *arbiter.Record, d *Data) { d.Commit, d.Applied, d.Last.Index = 96, 90, 95 }, DataInconsistent},
-		{"snapshot above applied", func(_ *arbiter.Record, d *Data) { d.Snap = 97 }, DataInconsistent},
+		{"a change not understood", func(_ *arbiter.Record, d *Data) { d.Confs.Unknown = true }, TwokTooOld},
+		{"unreadable", func(_ *arbiter.Record, d *Data) { d.Problem = DataUnreadable }, DataUnreadable},
+		{"applied beyond the log", func(_ *arbiter.Record, d *Data) { d.Last.Index = 95 }, DataUnreadable},
+		{"commit beyond the log", func(_ *arbiter.Record, d *Data) { d.Commit, d.Applied, d.Last.Index = 96, 90, 95 }, DataUnreadable},
+		{"snapshot above applied", func(_ *arbiter.Record, d *Data) { d.Snap = 97 }, DataUnreadable},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {

@@ -45,16 +45,16 @@ func Eligible(rec arbiter.Record, d Data, seen uint64) (Ground, Reason) {
 	case d.Corrupt:
 		return NoGround, EtcdAlarm
 	case d.Confs.Unknown:
-		return NoGround, UnknownConfChange
+		return NoGround, TwokTooOld
 	case !d.Confs.Self:
-		return NoGround, OwnRemoval
+		return NoGround, NamedOther
 	case d.VoteMayNotCount:
 		return NoGround, VoteUnsure
 	case d.Confs.MaxOthers > 1 || d.Confs.Overflow:
 		return NoGround, ThirdVoter
 	}
 	named := rec.Survivor.ID == d.Member // not zero, as checkData has seen
-	byName := ClaimEnd
+	var byName Reason
 	if named {
 		byName = nameGround(rec, d)
 		if byName == None {
@@ -91,7 +91,7 @@ func (d Data) whyUnusable() Reason {
 	case d.Problem != None:
 		return d.Problem
 	case d.Member == 0, d.Cluster == 0, d.Last.Index == 0, d.indexesDisagree(), d.Last.Term > d.Term:
-		return DataInconsistent
+		return DataUnreadable
 	}
 	return None
 }
@@ -129,7 +129,7 @@ func tokenOperations(rec arbiter.Record, d Data) Reason {
 func tokenOfRecord(rec *arbiter.Record, t *Token) Reason {
 	switch t.relationTo(rec) {
 	case garbled:
-		return TokenBad
+		return TokenMissing
 	case elsewhere:
 		return RecordElsewhere
 	case ahead:
@@ -168,9 +168,9 @@ func tokenNamesPair(rec *arbiter.Record, d *Data) Reason {
 	case t.Generation < rec.Era(): // a higher one than the record's was refused before
 		return TokenGeneration
 	case t.Cluster != d.Cluster:
-		return TokenBad
+		return TokenMissing
 	case voters.Count != 2 || t.Other(d.Member) == 0 || !t.Names(voters.IDs[0], voters.IDs[1]):
-		return TokenMisnamed
+		return TokenPending
 	}
 	return None
 }
@@ -178,13 +178,10 @@ func tokenNamesPair(rec *arbiter.Record, d *Data) Reason {
 // nameGround checks that the member which the record names still has all that it had at its claim
 // (P4 b), and has had no third voter since (P5).
 func nameGround(rec arbiter.Record, d Data) Reason {
-	switch {
-	case rec.Fork.Index == 0: // a forced claim that was not carried out (P18), and is void by now
-		return ClaimEnd
-	case d.Last.Index < rec.ClaimEnd.Index || d.Last.Term < rec.ClaimEnd.Term:
-		return ClaimEnd
-	case lacksWholeToken(rec, d):
-		return WholeUnknown
+	void := rec.Fork.Index == 0 // a forced claim that was not carried out (P18)
+	shorter := d.Last.Index < rec.ClaimEnd.Index || d.Last.Term < rec.ClaimEnd.Term
+	if void || shorter || lacksWholeToken(rec, d) {
+		return RolledBack
 	}
 	// Since the voters were last known: the claim's append removed everybody at once, the member was
 	// alone when it confirmed, and this generation's token names a pair.
@@ -222,9 +219,9 @@ func KeepLog(rec arbiter.Record, d Data) Reason {
 	case d.Problem != None:
 		return d.Problem
 	case d.indexesDisagree():
-		return DataInconsistent
+		return DataUnreadable
 	case d.Confs.Unknown:
-		return UnknownConfChange
+		return TwokTooOld
 	case removedByRaft(rec, d) && !wentOn(rec, d):
 		return None
 	case d.Confs.AnyAlone:

@@ -79,18 +79,18 @@ func TestEligibleByToken(t *testing.T) {
 		{"P11 paused", func(r *arbiter.Record, _ *Data) { r.Pause = true }, 0, Paused},
 
 		// P6.
-		{"P6 WAL unreadable", func(_ *arbiter.Record, d *Data) { d.Problem = WALUnreadable }, 0, WALUnreadable},
-		{"P6 database unreadable", func(_ *arbiter.Record, d *Data) { d.Problem = DatabaseUnreadable }, 0, DatabaseUnreadable},
-		{"P6 no member ID", func(_ *arbiter.Record, d *Data) { d.Member = 0 }, 0, DataInconsistent},
-		{"P6 no cluster ID", func(_ *arbiter.Record, d *Data) { d.Cluster = 0 }, 0, DataInconsistent},
-		{"P6 empty log", func(_ *arbiter.Record, d *Data) { d.Last = arbiter.Position{} }, 0, DataInconsistent},
+		{"P6 WAL unreadable", func(_ *arbiter.Record, d *Data) { d.Problem = DataUnreadable }, 0, DataUnreadable},
+		{"P6 database unreadable", func(_ *arbiter.Record, d *Data) { d.Problem = DataUnreadable }, 0, DataUnreadable},
+		{"P6 no member ID", func(_ *arbiter.Record, d *Data) { d.Member = 0 }, 0, DataUnreadable},
+		{"P6 no cluster ID", func(_ *arbiter.Record, d *Data) { d.Cluster = 0 }, 0, DataUnreadable},
+		{"P6 empty log", func(_ *arbiter.Record, d *Data) { d.Last = arbiter.Position{} }, 0, DataUnreadable},
 		{"P6 consistent_index at the end of the log", func(_ *arbiter.Record, d *Data) { d.Applied = 100 }, 0, None},
-		{"P6 consistent_index beyond the log", func(_ *arbiter.Record, d *Data) { d.Applied = 101 }, 0, DataInconsistent},
+		{"P6 consistent_index beyond the log", func(_ *arbiter.Record, d *Data) { d.Applied = 101 }, 0, DataUnreadable},
 		{"P6 commit at the end of the log", func(_ *arbiter.Record, d *Data) { d.Commit = 100 }, 0, None},
-		{"P6 commit beyond the log", func(_ *arbiter.Record, d *Data) { d.Commit = 101 }, 0, DataInconsistent},
+		{"P6 commit beyond the log", func(_ *arbiter.Record, d *Data) { d.Commit = 101 }, 0, DataUnreadable},
 		{"P6 snapshot at consistent_index", func(_ *arbiter.Record, d *Data) { d.Snap = 95 }, 0, None},
-		{"P6 snapshot above consistent_index", func(_ *arbiter.Record, d *Data) { d.Snap = 96 }, 0, DataInconsistent},
-		{"P6 entry of a term above the hard state's", func(_ *arbiter.Record, d *Data) { d.Last.Term = 6 }, 0, DataInconsistent},
+		{"P6 snapshot above consistent_index", func(_ *arbiter.Record, d *Data) { d.Snap = 96 }, 0, DataUnreadable},
+		{"P6 entry of a term above the hard state's", func(_ *arbiter.Record, d *Data) { d.Last.Term = 6 }, 0, DataUnreadable},
 
 		// P15: only a mark of the record's own generation counts.
 		{"P15 log ends at the mark", func(r *arbiter.Record, _ *Data) { r.MarkIndex = 100 }, 0, None},
@@ -108,7 +108,7 @@ func TestEligibleByToken(t *testing.T) {
 		{"P10 confirmed index compacted away", func(r *arbiter.Record, d *Data) { r.Confirmed, d.TermAtIndex = arbiter.Position{Index: 40, Term: 4}, 0 }, 0, None},
 
 		// P4: every operation on the token's key.
-		{"P4 key holds something else", func(_ *arbiter.Record, d *Data) { d.Token.Bad = true }, 0, TokenBad},
+		{"P4 key holds something else", func(_ *arbiter.Record, d *Data) { d.Token.Bad = true }, 0, TokenMissing},
 		{"P3 token of another record", func(_ *arbiter.Record, d *Data) { d.Token.RecordID = "other" }, 0, RecordElsewhere},
 		{"P17 token above the record", func(_ *arbiter.Record, d *Data) { d.Token.Generation = 4 }, 0, RecordOld},
 		{"P4 tail writes the same", func(_ *arbiter.Record, d *Data) { d.Tail = Tail{Writes: true, RecordID: "rec", Generation: 3} }, 0, None},
@@ -129,12 +129,12 @@ func TestEligibleByToken(t *testing.T) {
 			d.Token.Generation, d.Tail = 2, Tail{Writes: true, RecordID: "rec", Generation: 3}
 		}, 0, TokenGeneration},
 		{"P4a older token, another named", func(r *arbiter.Record, d *Data) { d.Token.Generation, r.Survivor.ID = 2, idB }, 0, NamedOther},
-		{"P4a token of another cluster", func(_ *arbiter.Record, d *Data) { d.Token.Cluster++ }, 0, TokenBad},
-		{"P4a self not named", func(_ *arbiter.Record, d *Data) { d.Token.Members = [2]uint64{idB, idC} }, 0, TokenMisnamed},
-		{"P4a the other voter not named", func(_ *arbiter.Record, d *Data) { d.Token.Members = [2]uint64{idA, idC} }, 0, TokenMisnamed},
+		{"P4a token of another cluster", func(_ *arbiter.Record, d *Data) { d.Token.Cluster++ }, 0, TokenMissing},
+		{"P4a self not named", func(_ *arbiter.Record, d *Data) { d.Token.Members = [2]uint64{idB, idC} }, 0, TokenPending},
+		{"P4a the other voter not named", func(_ *arbiter.Record, d *Data) { d.Token.Members = [2]uint64{idA, idC} }, 0, TokenPending},
 		{"P4a applied configuration is alone", func(_ *arbiter.Record, d *Data) {
 			d.Confs = FoldConfs(idA, pairOf(idA), nil, nil)
-		}, 0, TokenMisnamed},
+		}, 0, TokenPending},
 		{"P4a the token's entry is of another term", func(_ *arbiter.Record, d *Data) { d.Token.EntryTerm = 4 }, 0, TokenLate},
 		{"P5 the token's entry left the log", func(_ *arbiter.Record, d *Data) { d.TokenIndex, d.Token.EntryTerm = 0, 0 }, 0, LogCompacted},
 		{"P5 the log begins with the token's entry", func(_ *arbiter.Record, d *Data) { d.First = 60 }, 0, None},
@@ -147,19 +147,19 @@ func TestEligibleByToken(t *testing.T) {
 		{"P5 learner promoted in the tail", conf(learner, ConfChange{Kind: ChangePromote, ID: idC}), 0, ThirdVoter},
 		{"P5 the other one exchanged", conf(remove(idB), add), 0, ThirdVoter},
 		{"P5 the other one removed", conf(remove(idB)), 0, None},
-		{"F3 own removal in the tail", conf(remove(idA)), 0, OwnRemoval},
-		{"P5 own removal applied", func(_ *arbiter.Record, d *Data) { d.Confs = FoldConfs(idA, pairOf(idB), []uint64{idA}, nil) }, 0, OwnRemoval},
+		{"F3 own removal in the tail", conf(remove(idA)), 0, NamedOther},
+		{"P5 own removal applied", func(_ *arbiter.Record, d *Data) { d.Confs = FoldConfs(idA, pairOf(idB), []uint64{idA}, nil) }, 0, NamedOther},
 		{"P5 only a learner", func(_ *arbiter.Record, d *Data) {
 			ms := pairOf(idA, idB)
 			ms[0].Learner = true
 			d.Confs = FoldConfs(idA, ms, nil, nil)
-		}, 0, OwnRemoval},
+		}, 0, NamedOther},
 		{"P5 a learner first, promoted in the tail", func(_ *arbiter.Record, d *Data) {
 			ms := pairOf(idA, idB)
 			ms[0].Learner = true
 			d.Confs = FoldConfs(idA, ms, nil, []ConfChange{{Kind: ChangePromote, ID: idA}})
-		}, 0, OwnRemoval},
-		{"P5 not understood", conf(ConfChange{}), 0, UnknownConfChange},
+		}, 0, NamedOther},
+		{"P5 not understood", conf(ConfChange{}), 0, TwokTooOld},
 		{"F22 rejected by etcd: URL taken", conf(ConfChange{Kind: ChangeAdd, ID: idC, PeerURLs: []string{url(idB)}}), 0, None},
 		{"P5 more members than one append removes", func(_ *arbiter.Record, d *Data) {
 			ms := pairOf(idA, idB)
@@ -192,21 +192,21 @@ func TestEligibleByName(t *testing.T) {
 		{"P4b the other is named", func(r *arbiter.Record, _ *Data) { r.Survivor.ID = idB }, 0, NamedOther},
 		{"P4b same name, other ID", func(r *arbiter.Record, _ *Data) { r.Survivor = arbiter.Member{ID: idC, Name: "a"} }, 0, NamedOther},
 		{"P7 the log ends at the claim's end", func(r *arbiter.Record, _ *Data) { r.ClaimEnd.Index = 100 }, 0, None},
-		{"P7 the log ends below the claim's end", func(r *arbiter.Record, _ *Data) { r.ClaimEnd.Index = 101 }, 0, ClaimEnd},
-		{"P7 the log ends in an older term than the claim's end", func(r *arbiter.Record, _ *Data) { r.ClaimEnd.Term = 6 }, 0, ClaimEnd},
+		{"P7 the log ends below the claim's end", func(r *arbiter.Record, _ *Data) { r.ClaimEnd.Index = 101 }, 0, RolledBack},
+		{"P7 the log ends in an older term than the claim's end", func(r *arbiter.Record, _ *Data) { r.ClaimEnd.Term = 6 }, 0, RolledBack},
 		{"P5 the log begins after the claim's end", func(_ *arbiter.Record, d *Data) { d.First = 99 }, 0, None},
 		{"P5 the log no longer reaches back to the claim's end", func(_ *arbiter.Record, d *Data) { d.First = 100 }, 0, LogCompacted},
 		{"P5 no entry, the claim's end is the end", func(r *arbiter.Record, d *Data) { r.ClaimEnd.Index, d.First = 100, 0 }, 0, None},
 		{"P5 no entry, the claim's end lies before", func(_ *arbiter.Record, d *Data) { d.First = 0 }, 0, LogCompacted},
 		{"P5 but to this generation's token", func(_ *arbiter.Record, d *Data) { d.First, d.Token.Generation, d.TokenIndex = 100, 4, 99 }, 0, None},
-		{"P4b whole note, no token of it", func(r *arbiter.Record, _ *Data) { r.WholeGeneration = 4 }, 0, WholeUnknown},
+		{"P4b whole note, no token of it", func(r *arbiter.Record, _ *Data) { r.WholeGeneration = 4 }, 0, RolledBack},
 		{"P4b whole note, token in the tail", func(r *arbiter.Record, d *Data) {
 			r.WholeGeneration, d.Tail = 4, Tail{Writes: true, RecordID: "rec", Generation: 4}
 		}, 0, None},
 		{"P4b whole note, token applied", func(r *arbiter.Record, d *Data) { r.WholeGeneration, d.Token.Generation = 4, 4 }, 0, None},
 		{"P4b whole note of an older generation", func(r *arbiter.Record, _ *Data) { r.WholeGeneration = 3 }, 0, None},
 		{"P4 token of a later generation", func(_ *arbiter.Record, d *Data) { d.Token.Generation = 5 }, 0, RecordOld},
-		{"P4 key holds something else", func(_ *arbiter.Record, d *Data) { d.Token.Bad = true }, 0, TokenBad},
+		{"P4 key holds something else", func(_ *arbiter.Record, d *Data) { d.Token.Bad = true }, 0, TokenMissing},
 		{"P3 token of another record", func(_ *arbiter.Record, d *Data) { d.Token.RecordID = "other" }, 0, RecordElsewhere},
 		{"P4 delete in the tail", func(_ *arbiter.Record, d *Data) { d.Tail = Tail{Bad: true} }, 0, TokenTail},
 		{"P4 later generation in the tail", func(_ *arbiter.Record, d *Data) { d.Tail = Tail{Writes: true, RecordID: "rec", Generation: 5} }, 0, TokenTail},
@@ -228,7 +228,7 @@ func TestEligibleByName(t *testing.T) {
 		}, 0, ThirdVoter},
 		{"F3 own removal", func(_ *arbiter.Record, d *Data) {
 			d.Confs = FoldConfs(idA, pairOf(idA, idB), nil, []ConfChange{{Kind: ChangeRemove, ID: idA}})
-		}, 0, OwnRemoval},
+		}, 0, NamedOther},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
@@ -248,7 +248,7 @@ func TestEligibleByName(t *testing.T) {
 // The zero values are eligible for nothing, alone and together.
 func TestEligibleZero(t *testing.T) {
 	for _, r := range []arbiter.Record{{}, baseRecord(), namedRecord()} {
-		if _, why := Eligible(r, Data{}, 0); why != DataInconsistent {
+		if _, why := Eligible(r, Data{}, 0); why != DataUnreadable {
 			t.Errorf("empty data: %q", why)
 		}
 	}

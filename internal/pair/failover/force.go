@@ -77,13 +77,13 @@ func checkForced(rec arbiter.Record, d Data, seen uint64) Reason {
 	case d.Tail.Writes && !d.Tail.Bad && !d.Tail.fits(&rec):
 		return TokenTail
 	case d.Confs.Unknown:
-		return UnknownConfChange
+		return TwokTooOld
 	case d.Confs.Overflow || d.needsNewID() && d.Confs.Remove[MaxRemove-1] != 0:
 		return ThirdVoter
 	case d.needsNewID() && d.OwnURLsUnknown:
-		return URLsUnknown
+		return EtcdNeverSeen
 	case !d.Confs.Last && d.Confs.Only:
-		return DataInconsistent // the last voter has the peer URL that the new ID needs
+		return DataUnreadable // the last voter has the peer URL that the new ID needs
 	}
 	return None
 }
@@ -132,10 +132,5 @@ func AppendFor(d Data, claim arbiter.Record) Action {
 
 // SpoilsData says whether data that were set aside for this reason are of no use to an order.
 func (r Reason) SpoilsData() bool {
-	switch r {
-	case WALUnreadable, WALOld, DatabaseUnreadable, DataInconsistent, UnknownConfChange, DiskBlank,
-		Founded:
-		return true
-	}
-	return false
+	return r == DataUnreadable || r == WALOld || r == TwokTooOld || r == DiskBlank || r == Founded
 }

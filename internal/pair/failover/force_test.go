@@ -82,18 +82,18 @@ func TestForced(t *testing.T) {
 	learner := []ConfMember{{ID: idA, Learner: true, PeerURLs: []string{url(idA)}}, {ID: idB, PeerURLs: []string{url(idB)}}}
 	for _, c := range []claimCase{
 		{"an older generation", nil, 0, None},
-		{"nobody's data, nobody named", func(r *arbiter.Record, d *Data) { r.Survivor.ID, d.Member = 0, 0 }, 0, DataInconsistent},
+		{"nobody's data, nobody named", func(r *arbiter.Record, d *Data) { r.Survivor.ID, d.Member = 0, 0 }, 0, DataUnreadable},
 		{"the fork's index is 1, its term not there", func(r *arbiter.Record, _ *Data) { r.Fork = arbiter.Position{Index: 1, Term: 6 << 32} }, 0, None},
 		{"the fork's index is 1, its term there", func(r *arbiter.Record, d *Data) {
 			r.Fork, r.ClaimEnd = arbiter.Position{Index: 1, Term: 2}, arbiter.Position{Index: 101, Term: 5}
-		}, 0, ClaimEnd},
+		}, 0, RolledBack},
 		{"the ID 1", func(r *arbiter.Record, d *Data) {
 			r.Survivor.ID, d.Member, d.Confs = 1, 1, FoldConfs(1, pairOf(1, idB), nil, nil)
 		}, 0, None},
 		{"another record's token of this generation", func(_ *arbiter.Record, d *Data) { d.Token.RecordID, d.Token.Generation = "x", 5 }, 0, RecordElsewhere},
 		{"a bad token of a newer generation", func(_ *arbiter.Record, d *Data) { d.Token.Bad, d.Token.Generation = true, 6 }, 0, None},
 		{"the log ends at index 1", func(_ *arbiter.Record, d *Data) { d.Last.Index, d.Applied, d.Commit, d.Snap = 1, 1, 1, 0 }, 0, None},
-		{"an empty log of nobody", func(r *arbiter.Record, d *Data) { r.Survivor.ID, d.Member, d.Last.Index = 0, 0, 0 }, 0, DataInconsistent},
+		{"an empty log of nobody", func(r *arbiter.Record, d *Data) { r.Survivor.ID, d.Member, d.Last.Index = 0, 0, 0 }, 0, DataUnreadable},
 		{"a voter whose peer URLs are not known", func(_ *arbiter.Record, d *Data) { d.OwnURLsUnknown = true }, 0, None},
 		{"no token", func(_ *arbiter.Record, d *Data) { d.Token = Token{} }, 0, None},
 		{"a bad token, of whatever record", func(_ *arbiter.Record, d *Data) { d.Token = Token{Present: true, Bad: true, RecordID: "x"} }, 0, None},
@@ -117,21 +117,21 @@ func TestForced(t *testing.T) {
 			r.Fork, r.ClaimEnd = arbiter.Position{Index: 90, Term: 6 << 32}, arbiter.Position{Index: 89, Term: 5}
 			conf(idA, pairOf(idB), []uint64{idA})(r, d)
 			d.Term, d.Last.Term = 6<<32, 6<<32
-		}, 0, OwnRemoval},
+		}, 0, NamedOther},
 		{"the same, the fork is the last committed entry", func(r *arbiter.Record, d *Data) {
 			r.Fork, r.ClaimEnd = arbiter.Position{Index: 95, Term: 6 << 32}, arbiter.Position{Index: 94, Term: 5}
 			conf(idA, pairOf(idB), []uint64{idA})(r, d)
 			d.Term, d.Last.Term = 6<<32, 6<<32
-		}, 0, OwnRemoval},
+		}, 0, NamedOther},
 		{"a learner", conf(idA, learner, nil), 0, None},
 		{"a learner beside another one", conf(idA, append(learner[:2:2], ConfMember{ID: idC, Learner: true, PeerURLs: []string{url(idC)}}), nil), 0, None},
 		{"a learner whose promotion is in the tail", conf(idA, learner, nil, ConfChange{Kind: ChangePromote, ID: idA}), 0, None},
 
-		{"the data cannot be read", func(_ *arbiter.Record, d *Data) { d.Problem = WALUnreadable }, 0, WALUnreadable},
-		{"contradictory data", func(_ *arbiter.Record, d *Data) { d.Applied = 101 }, 0, DataInconsistent},
+		{"the data cannot be read", func(_ *arbiter.Record, d *Data) { d.Problem = DataUnreadable }, 0, DataUnreadable},
+		{"contradictory data", func(_ *arbiter.Record, d *Data) { d.Applied = 101 }, 0, DataUnreadable},
 		{"an empty log", func(_ *arbiter.Record, d *Data) { d.Last, d.Applied, d.Commit, d.Snap = arbiter.Position{}, 0, 0, 0 }, 0, ForcedLearner},
-		{"an empty log on which etcd ran", func(_ *arbiter.Record, d *Data) { d.Last, d.Problem = arbiter.Position{}, DataInconsistent }, 0, ForcedLearner},
-		{"no identity", func(_ *arbiter.Record, d *Data) { d.Cluster = 0 }, 0, DataInconsistent},
+		{"an empty log on which etcd ran", func(_ *arbiter.Record, d *Data) { d.Last, d.Problem = arbiter.Position{}, DataUnreadable }, 0, ForcedLearner},
+		{"no identity", func(_ *arbiter.Record, d *Data) { d.Cluster = 0 }, 0, DataUnreadable},
 		{"another cluster", func(_ *arbiter.Record, d *Data) { d.Cluster = 8 }, 0, RecordForeign},
 		{"a newer record was seen", nil, 6, RecordOld},
 		{"paused", func(r *arbiter.Record, _ *Data) { r.Pause = true }, 0, Paused},
@@ -139,12 +139,12 @@ func TestForced(t *testing.T) {
 		{"about to be bound to another record", func(_ *arbiter.Record, d *Data) { d.Tail = Tail{Writes: true, RecordID: "x", Generation: 1} }, 0, TokenTail},
 		{"a newer token", func(_ *arbiter.Record, d *Data) { d.Token.Generation = 6 }, 0, RecordOld},
 		{"a newer token in the tail", func(_ *arbiter.Record, d *Data) { d.Tail = Tail{Writes: true, RecordID: "rec", Generation: 6} }, 0, TokenTail},
-		{"a change that is not understood", conf(idA, pairOf(idA, idB), nil, ConfChange{Kind: ChangeUnknown}), 0, UnknownConfChange},
+		{"a change that is not understood", conf(idA, pairOf(idA, idB), nil, ConfChange{Kind: ChangeUnknown}), 0, TwokTooOld},
 		{"more members than can be removed", func(_ *arbiter.Record, d *Data) { d.Confs.Overflow = true }, 0, ThirdVoter},
 		{"removed, and its peer URLs are not known", func(_ *arbiter.Record, d *Data) {
 			d.Confs, d.OwnURLsUnknown = FoldConfs(idA, pairOf(idB), []uint64{idA}, nil), true
-		}, 0, URLsUnknown},
-		{"no voter would be left for a moment", conf(idA, twin[:1], []uint64{idB}), 0, DataInconsistent},
+		}, 0, EtcdNeverSeen},
+		{"no voter would be left for a moment", conf(idA, twin[:1], []uint64{idB}), 0, DataUnreadable},
 		{"as many members as can be removed", func(_ *arbiter.Record, d *Data) {
 			d.Confs.Remove[MaxRemove-1] = 1
 		}, 0, None},
@@ -156,7 +156,7 @@ func TestForced(t *testing.T) {
 		}, 0, ForcedLearner},
 		{"no member ID, nobody named", func(r *arbiter.Record, d *Data) {
 			r.Survivor.ID, *d = 0, Data{}
-		}, 0, DataInconsistent},
+		}, 0, DataUnreadable},
 		{"no generation is left", func(r *arbiter.Record, d *Data) { r.Generation = maxForced }, 0, RecordGarbage},
 		{"the last generation", func(r *arbiter.Record, d *Data) { r.Generation = maxForced - 1 }, 0, None},
 
@@ -173,20 +173,20 @@ func TestForced(t *testing.T) {
 			r.Fork, r.ClaimEnd = arbiter.Position{Index: 101, Term: 6 << 32}, d.Last
 			d.Term, d.Last.Term, d.First = 6<<32, 6<<32, 1
 		}, 0, None},
-		{"void: the token of its generation is there", func(_ *arbiter.Record, d *Data) { d.Token.Generation = 5; d.TokenIndex = 0 }, 0, ClaimEnd},
+		{"void: the token of its generation is there", func(_ *arbiter.Record, d *Data) { d.Token.Generation = 5; d.TokenIndex = 0 }, 0, RolledBack},
 		{"void: it is in the tail", func(_ *arbiter.Record, d *Data) {
 			d.Tail = Tail{Writes: true, RecordID: "rec", Generation: 5}
-		}, 0, ClaimEnd},
+		}, 0, RolledBack},
 		{"void: it is in the tail, and none applied", func(_ *arbiter.Record, d *Data) {
 			d.Token, d.Tail = Token{}, Tail{Writes: true, RecordID: "rec", Generation: 5}
-		}, 0, ClaimEnd},
+		}, 0, RolledBack},
 		{"void: it is in the tail, above a bad one", func(_ *arbiter.Record, d *Data) {
 			d.Token, d.Tail = Token{Present: true, Bad: true}, Tail{Writes: true, RecordID: "rec", Generation: 5}
-		}, 0, TokenBad},
+		}, 0, TokenMissing},
 		{"void: it was in the tail, and deleted", func(_ *arbiter.Record, d *Data) {
 			d.Token, d.Tail = Token{}, Tail{Writes: true, Bad: true, RecordID: "rec", Generation: 5}
 		}, 0, TokenTail},
-		{"void: the pair was whole", func(r *arbiter.Record, _ *Data) { r.WholeGeneration, r.WholeMembers = 5, [2]uint64{idA, idB} }, 0, ClaimEnd},
+		{"void: the pair was whole", func(r *arbiter.Record, _ *Data) { r.WholeGeneration, r.WholeMembers = 5, [2]uint64{idA, idB} }, 0, RolledBack},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r, d := orderedRecord(), baseData()
@@ -388,8 +388,7 @@ func TestFormerIDsGoBeforeTheNewOne(t *testing.T) {
 // An order may go back to data that were set aside for their history, and not to any that are
 // broken, or were never the pair's.
 func TestSpoiledData(t *testing.T) {
-	for _, why := range []Reason{WALUnreadable, WALOld, DatabaseUnreadable, DataInconsistent,
-		UnknownConfChange, DiskBlank, Founded} {
+	for _, why := range []Reason{DataUnreadable, WALOld, TwokTooOld, DiskBlank, Founded} {
 		same(t, why.String(), why.SpoilsData(), true)
 	}
 	for _, why := range []Reason{Overridden, RolledBack, Drained, TokenGeneration, RecordElsewhere} {

@@ -58,7 +58,7 @@ func TestEntryAgainstACopy(t *testing.T) {
 	s = after(Leading, func(s *State) { claimed(s); s.Obs.Token.Generation = 4 }, early)
 	same(t, "the token of the claim came meanwhile", s.Phase, Leading)
 
-	s = after(Leading, func(s *State) { s.Rec, s.Why = recordOf(idA, "copy"), CopyElsewhere },
+	s = after(Leading, func(s *State) { s.Rec, s.Why = recordOf(idA, "copy"), Clone },
 		Event{Kind: Tick})
 	same(t, "the record is not taken back yet", s.SiteAction, Sample)
 }

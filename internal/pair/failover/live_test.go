@@ -184,7 +184,7 @@ func TestLiveSurprises(t *testing.T) {
 		}, FallbackSilent},
 		"an order":                 {atRecord, order, FallbackForced},
 		"no data":                  {atData, func(r *liveRun) { r.step(Event{Kind: DataRead, Outcome: Failed}) }, FallbackData},
-		"a torn WAL":               {atData, data(func(d *Data) { d.Problem = WALUnreadable }), FallbackData},
+		"a torn WAL":               {atData, data(func(d *Data) { d.Problem = DataUnreadable }), FallbackData},
 		"a database that is ahead": {atData, data(func(d *Data) { d.Applied = d.Last.Index + 1 }), FallbackData},
 		"another member's data":    {atData, data(func(d *Data) { d.Member = idB }), FallbackData},
 		"a learner":                {atData, data(func(d *Data) { d.Confs.Remove[1] = idC }), FallbackMembers},

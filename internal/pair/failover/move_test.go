@@ -96,7 +96,7 @@ func TestLosesWrites(t *testing.T) {
 }
 
 func TestRecordLost(t *testing.T) {
-	for status, want := range map[RecordStatus]Reason{Absent: RecordAbsent, Empty: RecordEmpty,
+	for status, want := range map[RecordStatus]Reason{Absent: RecordAbsent, Empty: RecordGarbage,
 		Garbage: RecordGarbage, Readable: RecordOld, Unavailable: None} {
 		s := overriddenA()
 		if s.RecordLost() != None {

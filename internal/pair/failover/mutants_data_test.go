@@ -237,10 +237,10 @@ func TestEligibleMore(t *testing.T) {
 		{"P10 a loser of another record", func(r *arbiter.Record, d *Data) { loser(r, d); d.Token.RecordID = "other" }, RolledBack},
 		{"P10 with the record's token no loser", func(r *arbiter.Record, d *Data) { loser(r, d); d.Token.Generation = 3 }, RolledBack},
 		{"P10 nobody named", func(r *arbiter.Record, d *Data) { loser(r, d); r.Survivor.ID = 0 }, RolledBack},
-		{"P6 a loser's data that contradict each other", func(r *arbiter.Record, d *Data) { loser(r, d); d.Commit = 101 }, DataInconsistent},
+		{"P6 a loser's data that contradict each other", func(r *arbiter.Record, d *Data) { loser(r, d); d.Commit = 101 }, DataUnreadable},
 		{"P6 an empty log and nothing else", func(r *arbiter.Record, d *Data) {
 			r.MarkGeneration, d.Last, d.Commit, d.Applied, d.Snap = 0, arbiter.Position{}, 0, 0, 0
-		}, DataInconsistent},
+		}, DataUnreadable},
 		{"P6 a log of one entry", func(r *arbiter.Record, d *Data) {
 			r.MarkGeneration, d.Last.Index, d.Commit, d.Applied, d.Snap, d.First, d.TokenIndex = 0, 1, 1, 1, 0, 1, 1
 		}, None},
@@ -267,8 +267,8 @@ func TestEligibleMore(t *testing.T) {
 		want Reason
 	}{
 		{"base", func(*Data) {}, None},
-		{"three voters, of which the token names two", func(d *Data) { d.Confs.Applied.Count = 3 }, TokenMisnamed},
-		{"a pair that this member is none of", func(d *Data) { d.Member = idC }, TokenMisnamed},
+		{"three voters, of which the token names two", func(d *Data) { d.Confs.Applied.Count = 3 }, TokenPending},
+		{"a pair that this member is none of", func(d *Data) { d.Member = idC }, TokenPending},
 		{"another voter than the token's", func(d *Data) { d.Confs.Other = idC }, ThirdVoter},
 		{"two others", func(d *Data) { d.Confs.Others = 2 }, ThirdVoter},
 		{"no other", func(d *Data) { d.Confs.Others, d.Confs.Other = 0, 0 }, ThirdVoter},

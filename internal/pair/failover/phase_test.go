@@ -22,7 +22,7 @@ func TestNoteIsDueInANewRole(t *testing.T) {
 
 // What the pair lacked before an outage says nothing about the pair after it.
 func TestOutageEndsWhatThePairLacked(t *testing.T) {
-	s := after(Leading, func(s *State) { s.Lacks, s.Obs = CopyElsewhere, obsOf(EtcdNoLeader) }, Event{Kind: Tick})
+	s := after(Leading, func(s *State) { s.Lacks, s.Obs = Clone, obsOf(EtcdNoLeader) }, Event{Kind: Tick})
 	same(t, "the phase", s.Phase, Leaderless)
 	same(t, "what is lacking", s.Lacks, None)
 }

@@ -14,10 +14,9 @@ const (
 	RecordForbidden     // the arbiter refuses our credentials
 	RecordMisconfigured // the arbiter cannot work as configured
 	RecordAbsent        // no record, and the data hold a token or are not known yet
-	RecordEmpty         // zero bytes or white space
-	RecordGarbage       // not readable as a record
+	RecordGarbage       // empty, or not readable as a record
 	RecordForeign       // not a twok record, or of another cluster (F38)
-	RecordFuture        // written by a newer version
+	TwokTooOld          // the record or a configuration change is of a newer version
 	RecordElsewhere     // the data are bound to another record (P3)
 	RecordOld           // of a lower generation than one seen, or than the token's (P17)
 	StoreUntrusted      // the store failed its probe
@@ -25,43 +24,33 @@ const (
 	RecordMissing       // no record and no token yet: the pair was never armed
 
 	// The token and the configuration.
-	TokenMissing      // the data hold no token
-	TokenBad          // the key holds something else
-	TokenGeneration   // the token is of another generation
-	TokenMisnamed     // the token names other members than the voters
-	TokenLate         // the token's entry is of another term than it names
-	TokenTail         // an operation after the applied token speaks against it
-	ThirdVoter        // a configuration has more than two voters, or another one than the token names
-	ForeignLearner    // a learner that is not of this pair blocks the way
-	OwnRemoval        // the log holds this member's own removal (F3)
-	UnknownConfChange // the log holds a configuration change that is not understood
+	TokenMissing    // the data hold no token, or something else under its key
+	TokenGeneration // the token is of another generation
+	TokenLate       // the token's entry is of another term than it names
+	TokenTail       // an operation after the applied token speaks against it
+	ThirdVoter      // a configuration has more than two voters, or another one than the token names
+	ForeignLearner  // a learner that is not of this pair blocks the way
 
 	// The data.
-	WALUnreadable
-	WALOld // from before etcd 3.5
-	WALInUse
-	DatabaseUnreadable
-	DataInconsistent // the parts of the data directory contradict each other
-	RolledBack       // the data end before something that they once held
-	DiskFull         // not enough space for an append or a rewrite
-	ClaimEnd         // named by the record, but the log ends before the claim's own log end
-	WholeUnknown     // named by the record, but the data lack the token that the whole note promises
+	DataUnreadable // the WAL or the database is damaged, or they contradict each other
+	WALOld         // from before etcd 3.5
+	RolledBack     // the data end before something that they once held (P4, P6)
+	DiskFull       // not enough space for an append or a rewrite
 
 	// Etcd.
-	EtcdUnsafe      // runs with --force-new-cluster, --unsafe-no-fsync or --pre-vote=false (A0)
-	EtcdDown        // etcd does not run, or does not answer on its peer port
-	EtcdAlarm       // etcd reports an alarm or an error (F31)
-	VersionUnknown  // the local etcd's version is not known yet
-	VersionTooOld   // the local etcd is older than the survivor's cluster version
-	LockFailed      // etcd could not be stopped, or the locks not be taken
-	AppendFailed    // the append to the WAL failed
-	RewriteFailed   // the WAL could not be rewritten or the directory not be set aside
-	HashDiffers     // the key spaces differ at the same revision (F24)
-	StateUnwritable // the claim could not be stored beside the data (P16)
+	EtcdUnsafe     // runs with --force-new-cluster, --unsafe-no-fsync or --pre-vote=false (A0)
+	EtcdDown       // etcd does not run, or does not answer on its peer port
+	EtcdAlarm      // etcd reports an alarm or an error (F31)
+	EtcdNeverSeen  // the local etcd's version or peer URLs are not known (P12, P18)
+	VersionTooOld  // the local etcd is older than the survivor's cluster version
+	LockFailed     // etcd could not be stopped, or the locks not be taken
+	AppendFailed   // the append to the WAL failed
+	DataUnwritable // the state file or the WAL of a rejoin could not be written (P13, P16)
+	HashDiffers    // the key spaces differ at the same revision (F24)
 
 	// The other side and the operator.
 	NoLeader        // no leader yet, claim-after not reached
-	NamedOther      // the record names the other member: this one is the loser
+	NamedOther      // the record names the other member, or the log holds this one's removal (F3)
 	NotConfirmed    // the survivor has not confirmed in the record yet (P10)
 	SurvivorSilent  // the survivor does not answer
 	SwapLost        // another swap won
@@ -71,20 +60,18 @@ const (
 	Drained         // the record's drain flag: the other member is meant to stay out
 	HoldDown        // promotion waits, since losses were frequent (F35)
 	CatchingUpLog   // the learner is not caught up
-	TokenPending    // a voter again, but the token is not applied here (P14)
-	Clone           // the record shows a claim of this member that this member did not make (P16)
+	TokenPending    // the token does not name the present voters yet (P14)
+	Clone           // the record shows a claim that a copy of a member's disk has made (P16)
 	Overridden      // alone, and the record names somebody else (P16)
 	AloneUnclaimed  // alone without a claim: somebody removed the other member (F33)
 	RemovedByHand   // removed while the pair was whole, by no claim: stays out (F16, F33)
 	ThirdVoterSince // a third voter came and went after the token was written (P5)
 	LogCompacted    // the log no longer reaches back to the token's entry, or to the claim (P5)
 	DiskBlank       // the data directory holds no data, and there may be a record of a pair
-	URLsUnknown     // this member needs a new ID, and its peer URLs are not known (P18)
 	ForcedLearner   // an order names a learner whose survivor answers or whose log is empty (P18)
 	VoteUnsure      // the other member's Raft may not count this one, and lead without it (P5, P34)
-	SwapRefused     // the store answers reads, and did not store an uncontested claim
+	WriteFailed     // the store answers reads, and has refused a write or does not show it (P1)
 	OnlyCopy        // the survivor leads alone as it should; for people, no rule asks for it
-	CopyElsewhere   // a copy of a member's disk claimed, while the pair went on (P16)
 	EtcdUnseen      // etcd runs, and its client port refuses the agent or does not answer
 	EtcdAuth        // etcd's authentication refuses the agent
 	Barred          // one of the agent's checks forbids it to touch etcd (P22)
@@ -93,7 +80,6 @@ const (
 	StoppedOnLoss   // the loser's etcd is kept stopped, so that its clients leave (P25)
 	FoundedInUse    // a site of the pair has a cluster of its own that is not plainly new (P23)
 	SurvivorError   // the survivor answers, with an error; for people, no rule asks for it
-	WriteNotShown   // a read after a write of the record showed the record from before (P1)
 	ApplyingLog     // etcd is the only voter by its committed log, and leads when it has applied that
 	VotersDiffer    // the local etcd's Raft has other voters than its member list (P33)
 	PeerServes      // the other member serves linearizable reads, and this one has no leader (P34)
@@ -105,10 +91,8 @@ const (
 	StartWaits      // etcd would lead alone, and the record has not allowed its start (P38)
 
 	// Only a status has these. No rule asks for them.
-	WriteFailed    // the store answers reads, and a write of the record has failed
 	DiskFailing    // the data directory's file system returns errors, or has turned read-only
 	EtcdNotStarted // the member needs its etcd, and none has run for a while
-	AgentStarting  // the core has seen nothing yet
 	AgentStuck     // the agent has not polled anything for a while (F13)
 	ModeObserve
 	ModeOff
@@ -131,16 +115,14 @@ var reasonText = [numReasons]text{
 	RecordAbsent: {"record-absent", "this pair is bound to a record, but the store has none under " +
 		"this name: check the name at the end of the arbiter URL; if the record is gone, or the pair " +
 		"was restored from a snapshot, run twok arbiter init --rebind"},
-	RecordEmpty: {"record-empty", "the record is empty: while the pair has a leader, run twok " +
-		"arbiter init --rebind with the same arbiter URL"},
-	RecordGarbage: {"record-garbage", "the record cannot be read: while the pair has a leader, run " +
-		"twok arbiter init --rebind --yes with the same arbiter URL"},
+	RecordGarbage: {"record-garbage", "the record is empty or cannot be read: while the pair has " +
+		"a leader, run twok arbiter init --rebind --yes with the same arbiter URL"},
 	RecordForeign: {"record-foreign", "the arbiter URL points to another cluster's record or to " +
 		"something else: give each pair its own URL; if this member was restored from a snapshot, see " +
 		"docs/tasks/restore.md; if that cluster is permanently gone, retire its record with twok " +
 		"arbiter forget"},
-	RecordFuture: {"record-future",
-		"the record was written by a newer twok: upgrade this agent"},
+	TwokTooOld: {"twok-too-old", "the record, or a membership change in the log, needs a newer " +
+		"twok: upgrade this agent"},
 	RecordElsewhere: {"record-elsewhere", "the pair is bound to another record: point both agents " +
 		"to the same arbiter URL, the one that the pair was last moved to; after a move, run `twok " +
 		"service install agent --join` here too, unless the agent runs in a container"},
@@ -155,12 +137,8 @@ var reasonText = [numReasons]text{
 		"and if the other member leads, install or start its agent"},
 	TokenMissing: {"token-missing", "wait until the pair is whole: the leader's agent writes the " +
 		"token; check that it runs"},
-	TokenBad: {"token-bad", "the key /twok/pair holds a value that twok did not write: the leader's " +
-		"agent rewrites it once the pair is whole"},
 	TokenGeneration: {"token-generation", "this member's data is from a different generation than " +
 		"the record: once the survivor leads, this member rejoins automatically"},
-	TokenMisnamed: {"token-misnamed", "the members in the token are not the two current voters: " +
-		"wait until the leader's agent rewrites it"},
 	TokenLate: {"token-late", "the Raft term changed while the token was being written: wait until " +
 		"the leader's agent rewrites it"},
 	TokenTail: {"token-tail", "the log ends with, or may come to end with, a request that could " +
@@ -169,29 +147,16 @@ var reasonText = [numReasons]text{
 		"`twok leader` instead of the agents"},
 	ForeignLearner: {"foreign-learner", "a learner that does not belong to this pair blocks the " +
 		"rejoin: remove it with etcdctl member remove"},
-	OwnRemoval: {"own-removal",
-		"this member was removed: it rejoins when the survivor leads"},
-	UnknownConfChange: {"unknown-conf-change",
-		"the log holds a membership change that this version of twok does not understand: upgrade twok"},
-	WALUnreadable: {"wal-unreadable", "the WAL is damaged: run twok wal inspect; let the other " +
-		"member lead, so that this one can rejoin with a fresh copy of the data"},
+	DataUnreadable: {"data-unreadable", "the WAL or the database is damaged, or they do not match: " +
+		"run twok wal inspect; let the other member lead, so that this one can rejoin with a " +
+		"fresh copy of the data"},
 	WALOld: {"wal-old",
 		"the WAL was written by an etcd older than 3.5: upgrade etcd while the pair is whole"},
-	WALInUse: {"wal-in-use", "another process holds the WAL: stop it"},
-	DatabaseUnreadable: {"database-unreadable", "the database is damaged: let the other member " +
-		"lead, so that this one can rejoin with a fresh copy of the data"},
-	DataInconsistent: {"data-insane",
-		"the WAL and the database are inconsistent (a partial restore?): let the other member lead, so " +
-			"that this one can rejoin with a fresh copy of the data"},
 	RolledBack: {"rolled-back", "the data is older than what this member once held: its disk was " +
 		"restored, or a copy of its disk is running elsewhere and must be stopped; let the other " +
 		"member lead, or force a claim"},
 	DiskFull: {"disk-full", "free up space on the data volume: twok needs the size of the WAL plus " +
 		"128 MB, and a forced claim also needs the size of the database plus 64 MB"},
-	ClaimEnd: {"claim-end", "this member's log is shorter than it was when the member claimed: the " +
-		"only fix is a forced claim by an administrator"},
-	WholeUnknown: {"whole-unknown", "the record shows that the pair was whole at this generation, " +
-		"but this member's data does not: the data was rolled back"},
 	EtcdUnsafe: {"etcd-unsafe", "do not restart etcd until you have removed --force-new-cluster, " +
 		"--unsafe-no-fsync and --pre-vote=false from its settings; then restart etcd if it is " +
 		"running with one of these flags"},
@@ -217,32 +182,30 @@ var reasonText = [numReasons]text{
 		"member directory out of its data directory"},
 	SurvivorError: {"survivor-error", "the survivor is running, but this member cannot use its " +
 		"ports: fix the error that twok status shows, and this member rejoins; do not force a claim"},
-	VersionUnknown: {"version-unknown", "start etcd once, so that the agent can detect its version"},
+	EtcdNeverSeen: {"etcd-never-seen", "the agent needs etcd's version and peer URLs: run etcd " +
+		"once while the agent is running, or run it in supervise mode with " +
+		"--initial-advertise-peer-urls"},
 	VersionTooOld: {"version-too-old",
 		"upgrade etcd here to the survivor's version: it then rejoins automatically"},
-	LockFailed: {"lock-failed",
-		"etcd could not be stopped, or its files could not be locked: see the log"},
+	LockFailed: {"lock-failed", "etcd could not be stopped, or another process holds its files: " +
+		"see the log"},
 	AppendFailed: {"append-failed",
 		"the WAL could not be written: check the disk; the claim will be retried"},
-	RewriteFailed: {"rewrite-failed", "the WAL could not be prepared for the rejoin: check the disk " +
-		"and the log; the rejoin will be retried"},
+	DataUnwritable: {"data-unwritable", "the agent cannot write its state file, or the WAL for a " +
+		"rejoin, in the data directory: check permissions, free space and the disk; it will try " +
+		"again"},
 	HashDiffers: {"hash-differs", "the two keyspaces differ at the same revision: keep both data " +
 		"directories and compare them; only then empty this member's data directory manually"},
-	StateUnwritable: {"state-unwritable",
-		"the agent cannot write its state file in the data directory: check permissions and free space"},
 	NoLeader: {"no-leader",
 		"wait: the agent claims once claim-after has elapsed, but not within 30s after twok hand-over"},
-	NamedOther: {"named-other",
-		"the record names the other member: this one rejoins when the survivor responds"},
+	NamedOther: {"named-other", "the other member has taken over, or has removed this one: this " +
+		"one rejoins when the survivor responds"},
 	NotConfirmed: {"not-confirmed", "wait: the survivor has not yet confirmed in the record that it " +
 		"leads"},
 	SurvivorSilent: {"survivor-silent", "the survivor does not respond: check the link and the " +
 		"survivor; if it is permanently gone, twok arbiter claim lets this member take over: " +
 		"docs/tasks/force-claim.md"},
 	SwapLost: {"swap-lost", "another write to the record came first: the record is read again"},
-	SwapRefused: {"claim-not-stored", "the arbiter serves reads but does not show this member's " +
-		"claim, and nothing else changed the record: check the arbiter's disk, quota and log, and any " +
-		"firewall or cache in front of it; the claim will be retried within a minute"},
 	OnlyCopy: {"alone", "this member has the only copy of the newest writes: bring the other member " +
 		"back, and take a snapshot now (docs/backup.md); if its disk is lost, see " +
 		"docs/tasks/replace-machine.md"},
@@ -261,11 +224,11 @@ var reasonText = [numReasons]text{
 		"(--on-loss stop): it rejoins automatically when it reaches the other member"},
 	HoldDown:      {"hold-down", "wait: the link was lost several times within ten minutes"},
 	CatchingUpLog: {"catching-up", "wait: the learner is catching up with the survivor"},
-	TokenPending: {"token-pending",
-		"wait: the survivor's agent writes the token, which can take up to two minutes after a node's " +
-			"fence command has failed; check that the agent is running"},
-	Clone: {"clone", "the record shows a newer claim by this member than the one made here: another " +
-		"copy of this data directory is running somewhere; keep only one"},
+	TokenPending: {"token-pending", "wait: the leader's agent writes the token, which can take up " +
+		"to two minutes after a node's fence command has failed; check that the agent is running"},
+	Clone: {"clone", "a copy of a member's data directory is running somewhere, and has claimed " +
+		"the record: find it, and keep only one; a pair that still works then takes the record " +
+		"back automatically"},
 	Overridden: {"overridden", "the record names another survivor: this member's etcd stays " +
 		"stopped, and rejoins when that survivor leads; if the survivor is permanently gone, the only " +
 		"fix is a forced claim by an administrator"},
@@ -276,9 +239,6 @@ var reasonText = [numReasons]text{
 		"rejoins automatically when the other one leads alone; if both disks are lost, see " +
 		"docs/tasks/restore.md; if both members were wiped to start over, retire the old record with " +
 		"twok arbiter forget, or give the new pair another --arbiter"},
-	URLsUnknown: {"urls-unknown", "the agent needs a removed member's peer URLs to add it again: " +
-		"run its etcd once while the agent is running, or run it in supervise mode with " +
-		"--initial-advertise-peer-urls"},
 	ForcedLearner: {"forced-learner", "a forced claim names this member, which was rejoining: if " +
 		"the survivor still responds, stop its etcd; if this member's log is empty, see " +
 		"docs/tasks/force-claim.md"},
@@ -293,16 +253,11 @@ var reasonText = [numReasons]text{
 		"repairs that"},
 	ApplyingLog: {"applying-log", "wait: this member has taken over, and its etcd leads as soon as " +
 		"it has applied its log; a restart would make it start over"},
-	WriteNotShown: {"write-not-shown", "a write to the record was not rejected, but a later read " +
-		"returned the old record: make sure that no firewall, proxy or cache responds on the store's " +
-		"behalf, and see the store's log"},
 	LogCompacted: {"log-compacted", "the log entries that followed the pair token were compacted on " +
 		"this member: if there is a leader, its agent rewrites the token within about a minute; " +
 		"otherwise the other member has to lead; if that member is permanently gone, force a claim"},
 	RemovedByHand: {"removed-by-hand", "this member was removed while the pair was whole: add it " +
 		"again with etcdctl, or retire it"},
-	CopyElsewhere: {"copy-elsewhere", "a copy of a member's disk runs elsewhere, and claimed the " +
-		"record: find it and stop it; this pair keeps working, and takes the record back automatically"},
 	AloneUnclaimed: {"alone-unclaimed", "the other member was removed outside twok: add a member " +
 		"again, or stop using twok; if it was lost during a move to another store, run twok arbiter " +
 		"init --rebind again"},
@@ -322,13 +277,13 @@ var reasonText = [numReasons]text{
 	StartWaits: {"start-waits", "this etcd would accept writes alone, so it starts when the record " +
 		"shows that the other member does not; if you are sure that the other member is down and that " +
 		"nobody has forced a claim for it, run `twok allow-start` here"},
-	WriteFailed: {"write-failed",
-		"the store serves reads but does not accept writes: check its disk, its quota and its log"},
+	WriteFailed: {"write-failed", "the store serves reads but does not store this agent's writes: " +
+		"check its disk, its quota and its log, and any firewall, proxy or cache in front of it; " +
+		"the write will be retried"},
 	DiskFailing: {"disk-failing", "the disk of the data directory has failed or hangs: see dmesg; " +
 		"repair its file system and mount it again, or give this member an empty disk: " +
 		"docs/tasks/failing-disk.md"},
 	EtcdNotStarted: {"etcd-not-started", "start etcd, and configure it to restart whenever it exits"},
-	AgentStarting:  {"starting", "wait: the agent has just started"},
 	AgentStuck: {"agent-stuck", "the agent is blocked on the data directory's file system or on the " +
 		"process that reads its log: check both, then restart the agent"},
 	ModeObserve: {"mode-observe", setModeEnforce},

@@ -52,7 +52,7 @@ func TestRefusedOperations(t *testing.T) {
 		{Barred, restart, func(s *State) { s.Obs.ChecksPending = true }},
 		{HandedOver, restart, func(s *State) { s.Obs.PlannedStop = true }},
 		{ApplyingLog, ToStopForClaim | ToRestart, func(s *State) { s.WALCheck = ApplyingLog }},
-		{WALUnreadable, ToRestart, func(s *State) { s.WALCheck = DiskFull }},
+		{DataUnreadable, ToRestart, func(s *State) { s.WALCheck = DiskFull }},
 		{VotersDiffer, ToStopForClaim, func(s *State) { s.Obs.Raft = RaftDiffers }},
 		{VotersDiffer, ToRestart | ToBePromoted, func(s *State) { s.Obs.Raft = RaftBeyondRepair }},
 		{VoteUnsure, ToStopForClaim | ToClaimUnforced, func(s *State) { s.Rec.Raft[1].Etcd = 0 }},

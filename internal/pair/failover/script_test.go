@@ -204,12 +204,8 @@ func (w *world) command(cmd string, as []string) error {
 		x.term = at.etcd.term
 		at.etcd.log = append(at.etcd.log, x)
 	case "record":
-		w.status = Readable
-		for st := Unread; st <= Misconfigured; st++ {
-			if st.Reason().String() == "record-"+arg(0) {
-				w.status = st
-			}
-		}
+		w.status = map[string]RecordStatus{"here": Readable, "absent": Absent, "empty": Empty,
+			"garbage": Garbage, "foreign": Foreign, "future": NewerFormat}[arg(0)]
 	case "flag":
 		if w.ver == 0 {
 			return fmt.Errorf("no record")

@@ -158,7 +158,7 @@ func TestOnlyRemovalsAreRejected(t *testing.T) {
 	same(t, "what a read leaves", d.Removals(), Removals{idA, 100, 2})
 	d.Past.Newest[0] = Change{Index: 90, ID: idB}
 	same(t, "an addition since", d.since(Removals{idA, 89, 2}).Past, d.Past)
-	d.Problem = WALUnreadable
+	d.Problem = DataUnreadable
 	same(t, "what a failed read leaves", d.Removals(), Removals{})
 }
 

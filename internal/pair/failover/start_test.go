@@ -196,7 +196,7 @@ func TestStartCheck(t *testing.T) {
 		}, StartWaits},
 		{"the record is gone", func(s *State) { s.RecStatus = Absent }, StartWaits},
 		{"and there is no token", func(s *State) { s.RecStatus, s.Tok = Absent, Token{} }, None},
-		{"unreadable data under a fence", func(s *State) { s.Data.Problem, s.Obs.FenceOnDisk = WALUnreadable, Clone }, StartWaits},
+		{"unreadable data under a fence", func(s *State) { s.Data.Problem, s.Obs.FenceOnDisk = DataUnreadable, Clone }, StartWaits},
 		{"but a fence", func(s *State) { s.RecStatus, s.Tok, s.Obs.FenceOnDisk = Absent, Token{}, Overridden }, StartWaits},
 		{"and etcd was restored", func(s *State) { s.RecStatus, s.Obs.Founded = Absent, true }, None},
 		{"the store was rolled back", func(s *State) { s.HighestGeneration = 9; rolledBack(s) }, None},
@@ -206,7 +206,7 @@ func TestStartCheck(t *testing.T) {
 		{"after the pair was whole", func(s *State) { s.Obs.ForcesNewCluster, s.Rec.WholeGeneration = true, s.Rec.Generation }, StartWaits},
 		{"nobody has taken over", func(s *State) { s.Obs.ForcesNewCluster, s.Rec.Survivor = true, arbiter.Member{} }, StartWaits},
 		{"the other member was removed by hand", func(s *State) { s.Rec.Survivor = arbiter.Member{} }, None},
-		{"the data cannot be read", func(s *State) { rolledBack(s); s.Data.Problem = WALUnreadable }, None},
+		{"the data cannot be read", func(s *State) { rolledBack(s); s.Data.Problem = DataUnreadable }, None},
 		{"a new cluster has got this record", func(s *State) { s.Obs.Founded = true }, None},
 		{"the other member leads alone too", func(s *State) { s.Obs.Outranked = true }, SplitBrain},
 		{"but an order names this one", func(s *State) { s.Obs.Outranked = true; orderFor(s, idA) }, None},
@@ -222,7 +222,7 @@ func TestStartCheck(t *testing.T) {
 
 	vary(t, edited(survivor, lostToB), whyNotStart, []variant[Reason]{
 		{"the record names the other member", unchanged, Overridden},
-		{"the data cannot be read", func(s *State) { s.Data.Problem = WALUnreadable }, Overridden},
+		{"the data cannot be read", func(s *State) { s.Data.Problem = DataUnreadable }, Overridden},
 		{"it is of another cluster", func(s *State) { s.Rec.ClusterID++ }, StartWaits},
 		{"and there is no token", func(s *State) { s.Rec.ClusterID++; s.Tok = Token{} }, None},
 		{"the database has a newer token", func(s *State) { s.Tok.Generation = s.Rec.Generation }, None},

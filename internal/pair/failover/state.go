@@ -96,14 +96,12 @@ func (s RecordStatus) Reason() Reason {
 		return None
 	case Absent:
 		return RecordAbsent
-	case Empty:
-		return RecordEmpty
-	case Garbage:
+	case Empty, Garbage:
 		return RecordGarbage
 	case Foreign:
 		return RecordForeign
 	case NewerFormat:
-		return RecordFuture
+		return TwokTooOld
 	case Unavailable:
 		return RecordUnavailable
 	case Forbidden:

@@ -206,7 +206,7 @@ func (m *machine) resolveClaim() {
 	case s.RecordVersion != s.StopVer:
 		m.abortSection(SwapLost)
 	case !m.retryCall():
-		m.abortSection(SwapRefused)
+		m.abortSection(WriteFailed)
 	case m.reply == SaidApplied: // the read may be an old one; resumeCriticalSection reads again
 	default:
 		// The earlier swap may still arrive. Both are from one version and make the same claim, so it
@@ -332,7 +332,7 @@ func (m *machine) abortSection(why Reason) {
 	wait += m.e.Random % (s.P.MinRun/2 + 1)
 	s.StopWait = min(wait, s.P.MaxRun)
 	s.Refused = why
-	if why != SwapRefused { // a store that accepts writes again should be used without a long wait
+	if why != WriteFailed { // a store that accepts writes again should be used without a long wait
 		s.StopBackoffExponent = min(s.StopBackoffExponent+1, 16)
 	}
 	s.NewID = 0

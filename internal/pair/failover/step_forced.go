@@ -94,6 +94,6 @@ func (m *machine) onRestored() {
 	m.s.Data = Data{}
 	m.s.Locked = false
 	if m.e.Outcome != Done || !m.beginSection(OrderedClaim, ToRunOrder) {
-		m.abortSection(RewriteFailed)
+		m.abortSection(DataUnwritable)
 	}
 }

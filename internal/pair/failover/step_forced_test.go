@@ -57,7 +57,7 @@ func TestRestoredDataAreLockedAnew(t *testing.T) {
 	same(t, "locked", next.Locked, false)
 	same(t, "the data", next.Data, Data{})
 
-	failed := ends(Fenced, RewriteFailed)
+	failed := ends(Fenced, DataUnwritable)
 	same(t, "the rewrite has failed", endingOf(replied(base, Rewrite, Event{Outcome: Failed})), failed)
 	base.Rec.Pause = true
 	same(t, "the pair was paused meanwhile", endingOf(replied(base, Rewrite, Event{Outcome: Done})), failed)

@@ -51,12 +51,12 @@ func (m *machine) fenceIfSuperseded() bool {
 	case !maybeCopy || m.leaderRegained:
 		m.fence(why)
 		return true
-	case s.Lacks != CopyElsewhere:
+	case s.Lacks != Clone:
 		s.Lacks = m.whyNotWhole()
 	}
 	m.pollRecord(s.P.RecordBusy)
 	mine := s.Rec.Survivor.ID == m.self() // else the other member takes the record back
-	if s.EtcdWriteBackoff == 0 && (mine || s.Lacks != CopyElsewhere) {
+	if s.EtcdWriteBackoff == 0 && (mine || s.Lacks != Clone) {
 		m.emit(Action{Kind: Sample})
 	}
 	return true
@@ -116,7 +116,7 @@ func (m *machine) checkDiskCopy() {
 		m.fence(why)
 		return
 	default:
-		s.Lacks = CopyElsewhere
+		s.Lacks = Clone
 		if rec.Survivor.ID == m.self() {
 			// If a read is in flight, this is tried again after the next entry.
 			m.swap(ForUnlockedClaim, takenBack(*rec, m.e.Stamp))
@@ -147,7 +147,7 @@ func (m *machine) stepLeading() {
 		if newPair && m.e.RecordID != "" && s.RecordAge == 0 {
 			m.swap(ForCreate, Create(m.e.RecordID, o.Cluster, m.e.Stamp))
 		}
-	case TokenMissing, TokenBad, TokenPending, TokenMisnamed, TokenLate:
+	case TokenMissing, TokenPending, TokenLate:
 		m.writeToken()
 	case None, Paused: // when a pause ends, the pair has to be as ready as it was
 		m.writeNotes()
@@ -201,12 +201,13 @@ func (m *machine) writeToken() {
 	if s.EtcdWriteBackoff > 0 || s.SiteAction != NoAction {
 		return
 	}
+	misnamed := s.Lacks == TokenPending && !s.relation().isOlder()
 	switch {
 	case m.e.Kind != RecordRead || !s.FreshRead:
 		if m.emit(Action{Kind: ReadRecord}) {
 			s.FreshRead = true
 		}
-	case s.Lacks == TokenMisnamed && (m.reply != SaidApplied || s.SwapWhy != None):
+	case misnamed && (m.reply != SaidApplied || s.SwapWhy != None):
 		// Other voters in one generation may as well come from a claim that a cache hides. Only a write
 		// shows that this is the present record.
 		if !m.swap(ForMark, stamped(s.Rec, m.e.Stamp)) {

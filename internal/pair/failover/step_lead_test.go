@@ -20,11 +20,11 @@ func TestFollowerPollsALittleEarlier(t *testing.T) {
 func TestOnlyTheNamedMemberKeepsCheckingForACopy(t *testing.T) {
 	base := representative(Leading)
 	base.Rec = recordOf(idA, "copy")
-	base.Lacks = CopyElsewhere
+	base.Lacks = Clone
 	base.RecordAge = 0
 	vary(t, base, afterTick, []variant[ending]{
-		{"the record names it", unchanged, ends(Leading, CopyElsewhere, Sample)},
-		{"it names the other member", lostToB, ends(Leading, CopyElsewhere)},
+		{"the record names it", unchanged, ends(Leading, Clone, Sample)},
+		{"it names the other member", lostToB, ends(Leading, Clone)},
 	})
 }
 

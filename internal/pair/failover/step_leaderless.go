@@ -243,7 +243,7 @@ func (m *machine) onWALPreread() {
 	s.LocalRetryBackoff = max(s.P.MinRun, 1)
 	switch {
 	case e.Outcome != Done:
-		s.WALCheck = cmp.Or(e.Why, WALUnreadable)
+		s.WALCheck = cmp.Or(e.Why, DataUnreadable)
 	case e.Data.NeedsNobody:
 		s.WALCheck = ApplyingLog
 	default:

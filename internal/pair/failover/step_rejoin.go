@@ -333,7 +333,7 @@ func (m *machine) onRewritten() {
 		return
 	}
 	if m.e.Outcome != Done {
-		m.abortRejoin(RewriteFailed)
+		m.abortRejoin(DataUnwritable)
 		return
 	}
 	// A log that was kept holds the token that it held, an empty one none: until etcd

@@ -79,7 +79,7 @@ func (m *machine) verifySwap() {
 	s.Unverified = NoReply
 	s.SwapWhy = None
 	if e.Status == Absent || e.Version == s.RecordVersion {
-		s.SwapWhy = WriteNotShown
+		s.SwapWhy = WriteFailed
 		m.delaySwaps()
 	}
 }

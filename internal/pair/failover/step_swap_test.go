@@ -17,8 +17,8 @@ func TestSwapVerified(t *testing.T) {
 		remain SwapReply
 	}{
 		{"another version", readOf(baseRecord()), None, false, NoReply},
-		{"the same version", unchanged, WriteNotShown, true, NoReply},
-		{"no record", unread(Absent), WriteNotShown, true, NoReply},
+		{"the same version", unchanged, WriteFailed, true, NoReply},
+		{"no record", unread(Absent), WriteFailed, true, NoReply},
 		{"no answer", unread(Unavailable), RecordForbidden, false, SaidApplied},
 		{"an empty value", unread(Empty), RecordForbidden, false, SaidApplied},
 	} {

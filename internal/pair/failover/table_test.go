@@ -326,7 +326,7 @@ func rows() []row {
 	add("data-read, a pair's", ReadData, Event{Outcome: Done, Data: baseData()})
 	add("data-read, a third voter", ReadData, Event{Outcome: Done, Data: third})
 	add("data-read, alone", ReadData, Event{Outcome: Done, Data: alone})
-	add("data-read, unreadable", ReadData, Event{Outcome: Done, Data: Data{Problem: WALUnreadable}})
+	add("data-read, unreadable", ReadData, Event{Outcome: Done, Data: Data{Problem: DataUnreadable}})
 	add("data-read, disk full", ReadData, Event{Outcome: Done, Data: fullDisk()})
 	add("data-read, locks lost", ReadData, Event{Outcome: Failed})
 	add("appended, done", Append, Event{Outcome: Done})

@@ -93,7 +93,7 @@ func forcedUnderNewID(t *testing.T, d Data) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 	d.OwnURLsUnknown = true
-	if _, why := Eligible(order, d, 0); why != URLsUnknown {
+	if _, why := Eligible(order, d, 0); why != EtcdNeverSeen {
 		t.Errorf("without its URLs: %v", why)
 	}
 }

@@ -64,8 +64,13 @@ func BetterAside(dataDir string, present walsurgery.Summary, rejoining bool) (As
 	return Aside{}, err
 }
 
+var generationSuffix = regexp.MustCompile(`-g\d+$`)
+
+// storedSpoiled are labels that 0.5.0 gave to data of no use. Their reasons have other names now.
+var storedSpoiled = []string{"wal-unreadable", "database-unreadable", "data-insane",
+	"unknown-conf-change"}
+
 func isSpoiled(label string) bool {
-	return slices.ContainsFunc(failover.Reasons(), func(why failover.Reason) bool {
-		return why.SpoilsData() && strings.HasPrefix(label, why.String())
-	})
+	reason := generationSuffix.ReplaceAllString(label, "")
+	return failover.ReasonNamed(reason).SpoilsData() || slices.Contains(storedSpoiled, reason)
 }

@@ -91,7 +91,7 @@ func TestDamagedDatabase(t *testing.T) {
 		{"garbage behind the metadata", append(bytes.Clone(whole[:2*4096]), bytes.Repeat([]byte{0xff}, len(whole)-2*4096)...)},
 	} {
 		d, err := read(c.data)
-		if d.Problem != failover.DatabaseUnreadable || !errors.Is(err, ErrDatabase) || d.Member != p.ids["a"] || d.Last != good.Last {
+		if d.Problem != failover.DataUnreadable || !errors.Is(err, ErrDatabase) || d.Member != p.ids["a"] || d.Last != good.Last {
 			t.Errorf("%s: problem %s, %v, %+v", c.name, d.Problem, err, d)
 		}
 	}
@@ -116,7 +116,7 @@ func TestDamagedDatabase(t *testing.T) {
 		p.Must(errors.Join(err, f.Close()))
 		d, err := read(nil)
 		switch {
-		case d.Problem == failover.DatabaseUnreadable || d.Problem == failover.DataInconsistent:
+		case d.Problem == failover.DataUnreadable:
 			if err == nil {
 				t.Errorf("problem %s without an error", d.Problem)
 			}
@@ -170,7 +170,7 @@ func TestWrongDatabase(t *testing.T) {
 	is := func(r failover.Reason, target error) func(failover.Data, error) bool {
 		return func(d failover.Data, err error) bool { return d.Problem == r && errors.Is(err, target) }
 	}
-	unreadable, insane := is(failover.DatabaseUnreadable, ErrDatabase), is(failover.DataInconsistent, ErrInconsistent)
+	unreadable, insane := is(failover.DataUnreadable, ErrDatabase), is(failover.DataUnreadable, ErrInconsistent)
 	for _, c := range []struct {
 		name string
 		edit func(tx *bbolt.Tx) error
@@ -306,7 +306,7 @@ func TestDamagedLog(t *testing.T) {
 			return tx.Bucket([]byte(bucketMeta)).Put([]byte(keyApplied), binary.BigEndian.AppendUint64(nil, applied))
 		})
 		d, err := p.tryRead("a", flip)
-		if d.Problem != failover.WALUnreadable || !errors.Is(err, walsurgery.ErrCorrupt) || d.Last != good.Last {
+		if d.Problem != failover.DataUnreadable || !errors.Is(err, walsurgery.ErrCorrupt) || d.Last != good.Last {
 			t.Errorf("%s: problem %s, %v", name, d.Problem, err)
 		}
 	}
@@ -318,13 +318,13 @@ func TestDamagedLog(t *testing.T) {
 	end := len(bytes.TrimRight(data, "\x00"))
 	p.Must(os.WriteFile(segment, data[:end-3], 0o600))
 	d, err := p.tryRead("a", nil)
-	if d.Problem != failover.None && d.Problem != failover.DataInconsistent || (d.Problem == failover.DataInconsistent) != errors.Is(err, ErrInconsistent) || d.Last.Index > good.Last.Index {
+	if d.Problem != failover.None && d.Problem != failover.DataUnreadable || (d.Problem != failover.None) != errors.Is(err, ErrInconsistent) || d.Last.Index > good.Last.Index {
 		t.Errorf("torn: problem %s, %v, last %v", d.Problem, err, d.Last)
 	}
 	// A log from the beginning of its life beside the database of today.
 	p.Must(os.RemoveAll(filepath.Dir(segment)))
 	p.Must(walsurgery.CreateEmpty(nil, filepath.Dir(segment), walsurgery.Metadata{MemberID: d.Member, ClusterID: d.Cluster}))
-	if d, err := p.tryRead("a", nil); d.Problem != failover.DataInconsistent || !errors.Is(err, ErrInconsistent) {
+	if d, err := p.tryRead("a", nil); d.Problem != failover.DataUnreadable || !errors.Is(err, ErrInconsistent) {
 		t.Errorf("an older log: problem %s, %v", d.Problem, err)
 	}
 }
@@ -343,13 +343,13 @@ func TestSane(t *testing.T) {
 		target error
 	}{
 		{"no configuration in the snapshot record", func(s *walsurgery.Summary, _ *database) { s.HasConfState = false }, failover.WALOld, walsurgery.ErrTooOld},
-		{"entries that are no continuation", func(s *walsurgery.Summary, _ *database) { s.Inconsistent = "why" }, failover.WALUnreadable, walsurgery.ErrCorrupt},
-		{"applied beyond the end", func(_ *walsurgery.Summary, d *database) { d.applied = 11 }, failover.DataInconsistent, ErrInconsistent},
-		{"snapshot beyond applied", func(s *walsurgery.Summary, _ *database) { s.Snapshot.Index = 9 }, failover.DataInconsistent, ErrInconsistent},
-		{"commit beyond the end", func(s *walsurgery.Summary, _ *database) { s.Commit = 11 }, failover.DataInconsistent, ErrInconsistent},
-		{"a gap between applied and the log", func(s *walsurgery.Summary, _ *database) { s.First.Index = 10 }, failover.DataInconsistent, ErrInconsistent},
-		{"keys without an applied index", func(_ *walsurgery.Summary, d *database) { *d = database{newest: 2} }, failover.DataInconsistent, ErrInconsistent},
-		{"applied without a member", func(_ *walsurgery.Summary, d *database) { d.members = nil }, failover.DataInconsistent, ErrInconsistent},
+		{"entries that are no continuation", func(s *walsurgery.Summary, _ *database) { s.Inconsistent = "why" }, failover.DataUnreadable, walsurgery.ErrCorrupt},
+		{"applied beyond the end", func(_ *walsurgery.Summary, d *database) { d.applied = 11 }, failover.DataUnreadable, ErrInconsistent},
+		{"snapshot beyond applied", func(s *walsurgery.Summary, _ *database) { s.Snapshot.Index = 9 }, failover.DataUnreadable, ErrInconsistent},
+		{"commit beyond the end", func(s *walsurgery.Summary, _ *database) { s.Commit = 11 }, failover.DataUnreadable, ErrInconsistent},
+		{"a gap between applied and the log", func(s *walsurgery.Summary, _ *database) { s.First.Index = 10 }, failover.DataUnreadable, ErrInconsistent},
+		{"keys without an applied index", func(_ *walsurgery.Summary, d *database) { *d = database{newest: 2} }, failover.DataUnreadable, ErrInconsistent},
+		{"applied without a member", func(_ *walsurgery.Summary, d *database) { d.members = nil }, failover.DataUnreadable, ErrInconsistent},
 	} {
 		s, d := sum, db
 		c.edit(&s, &d)

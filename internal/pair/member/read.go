@@ -21,13 +21,11 @@ import (
 // Data.Problem is set whenever something could not be read or the parts contradict
 // each other, and the error then says what, for the log:
 //
-//	WALUnreadable       an entry could not be read again, or is no continuation of the log
-//	WALOld              walsurgery.ErrTooOld
-//	DatabaseUnreadable  ErrDatabase
-//	DataInconsistent          ErrInconsistent
-//	LockFailed          ErrLockLost: take the locks anew, nothing is known about the data
+//	DataUnreadable  ErrDatabase, ErrInconsistent, or an entry that is no continuation of the log
+//	WALOld          walsurgery.ErrTooOld
+//	LockFailed      ErrLockLost: take the locks anew, nothing is known about the data
 //
-// Member, Cluster, Term, Commit, Last, Snap and TermAtIndex are right in the first four
+// Member, Cluster, Term, Commit, Last, Snap and TermAtIndex are right in the first two
 // cases. An error without a Problem explains Token.Bad, Tail.Bad or Confs.Unknown: it
 // is for the log too, and the core decides by the data alone.
 //
@@ -39,7 +37,7 @@ func Read(lock *Lock, log *walsurgery.Log, termAt uint64, site ...string) (failo
 		return failover.Data{Problem: failover.LockFailed}, err
 	case err != nil:
 		d := dataOfLog(log, termAt)
-		d.Problem = failover.DatabaseUnreadable
+		d.Problem = failover.DataUnreadable
 		return d, err
 	}
 	return dataOf(db, log, termAt, site)
@@ -52,10 +50,10 @@ func ReadRunning(dataDir string, log *walsurgery.Log, termAt uint64,
 	site ...string) (failover.Data, error) {
 	db, err := stored(dataDir, (*database).read)
 	if err != nil {
-		return failover.Data{Problem: failover.DatabaseUnreadable}, err
+		return failover.Data{Problem: failover.DataUnreadable}, err
 	}
 	if err := log.Refresh(); err != nil {
-		return failover.Data{Problem: failover.WALUnreadable}, err
+		return failover.Data{Problem: failover.DataUnreadable}, err
 	}
 	return dataOf(db, log, termAt, site)
 }
@@ -89,25 +87,25 @@ func dataOf(db database, log *walsurgery.Log, termAt uint64,
 	if d.Token.Present && !d.Token.Bad {
 		d.Token.EntryTerm, d.TokenIndex, err = tokenEntry(log, db, d.Token.Term)
 		if err != nil {
-			d.Problem = failover.WALUnreadable
+			d.Problem = failover.DataUnreadable
 			return d, err
 		}
 	}
 	t := tail{cluster: d.Cluster}
 	for e := range log.From(d.Applied + 1) {
 		if err := t.entry(e); err != nil {
-			d.Problem = failover.WALUnreadable
+			d.Problem = failover.DataUnreadable
 			return d, fmt.Errorf("read the log after the applied index %d: %w", d.Applied, err)
 		}
 	}
 	d.Tail = t.ops
 	changes, err := appliedChanges(log, db)
 	if err != nil {
-		d.Problem = failover.WALUnreadable
+		d.Problem = failover.DataUnreadable
 		return d, err
 	}
 	if d.Writes, err = writesOf(log, d); err != nil {
-		d.Problem = failover.WALUnreadable
+		d.Problem = failover.DataUnreadable
 		return d, err
 	}
 	d = failover.Survey(d, failover.Membership{
@@ -138,14 +136,14 @@ func appliedChanges(log *walsurgery.Log, db database) (changes []failover.Placed
 // checkConsistency is P6, as far as it needs no record.
 func checkConsistency(sum walsurgery.Summary, db database) (failover.Reason, error) {
 	inconsistent := func(format string, args ...any) (failover.Reason, error) {
-		return failover.DataInconsistent, fmt.Errorf("%s: %w", fmt.Sprintf(format, args...),
+		return failover.DataUnreadable, fmt.Errorf("%s: %w", fmt.Sprintf(format, args...),
 			ErrInconsistent)
 	}
 	switch {
 	case !sum.HasConfState:
 		return failover.WALOld, fmt.Errorf("snapshot record %s: %w", sum.Snapshot, walsurgery.ErrTooOld)
 	case sum.Inconsistent != "":
-		return failover.WALUnreadable, fmt.Errorf("%s: %w", sum.Inconsistent, walsurgery.ErrCorrupt)
+		return failover.DataUnreadable, fmt.Errorf("%s: %w", sum.Inconsistent, walsurgery.ErrCorrupt)
 	case db.applied > sum.Last.Index:
 		return inconsistent("the database has applied index %d, the log ends at %d",
 			db.applied, sum.Last.Index)

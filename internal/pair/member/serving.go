@@ -50,7 +50,7 @@ func (s Serving) Data(log *walsurgery.Log, termAt uint64, site ...string) (failo
 	if log.Summary().Snapshot.Index > s.db.applied {
 		now, err := stored(s.dataDir, (*database).readMembership)
 		if err != nil {
-			return failover.Data{Problem: failover.DatabaseUnreadable}, err
+			return failover.Data{Problem: failover.DataUnreadable}, err
 		}
 		s.db.appliedLater = now.applied
 	}
@@ -78,7 +78,7 @@ func checkRecent(log *walsurgery.Log, applied uint64) (problem failover.Reason, 
 		case e.Index > applied:
 			return failover.None, nil
 		case e.Err != nil && !errors.Is(e.Err, walsurgery.ErrUnexpectedFormat):
-			return failover.WALUnreadable, fmt.Errorf("read the applied entries: %w", e.Err)
+			return failover.DataUnreadable, fmt.Errorf("read the applied entries: %w", e.Err)
 		case e.Kind != walsurgery.KindNormal: // appliedChanges has it
 			continue
 		}

@@ -51,7 +51,7 @@ func snapshotBetweenTheReads(t *testing.T, minor string) {
 		t.Errorf("%s, with a snapshot at %d and %d applied: %v", d.Problem, d.Snap, d.Applied, err)
 	}
 	db.dataDir = oldCopy
-	if d, err := db.Data(log, 0); d.Problem != failover.DataInconsistent {
+	if d, err := db.Data(log, 0); d.Problem != failover.DataUnreadable {
 		t.Errorf("with a database that stays behind: %s, %v", d.Problem, err)
 	}
 }

@@ -196,7 +196,7 @@ func (ins *Inspector) rehearse(ctx context.Context, rec *arbiter.Record,
 		return failover.Data{}, failover.DataUnchecked, wrapKey(err)
 	}
 	db, err := member.ReadServing(ins.cfg().DataDir, get.Kvs[0])
-	d := failover.Data{Problem: failover.DatabaseUnreadable}
+	d := failover.Data{Problem: failover.DataUnreadable}
 	if err == nil {
 		d, err = ins.dataBeside(db, rec.Confirmed.Index)
 	}
@@ -237,9 +237,9 @@ func WALReason(err error) failover.Reason {
 	case errors.Is(err, walsurgery.ErrNoSpace):
 		return failover.DiskFull
 	case errors.Is(err, walsurgery.ErrLocked):
-		return failover.WALInUse
+		return failover.LockFailed
 	case errors.Is(err, walsurgery.ErrNoWAL):
 		return failover.DiskBlank
 	}
-	return failover.WALUnreadable
+	return failover.DataUnreadable
 }

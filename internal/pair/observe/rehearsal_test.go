@@ -11,7 +11,7 @@ import (
 // A busy etcd can make one read look damaged. Data that allow a claim are rarely read again.
 func TestWhichRehearsalCounts(t *testing.T) {
 	var r rehearser
-	damaged := failover.Data{Problem: failover.WALUnreadable}
+	damaged := failover.Data{Problem: failover.DataUnreadable}
 	var got []bool
 	for _, d := range []failover.Data{damaged, {}, damaged, damaged, damaged} {
 		got = append(got, r.learn(d, d.Problem, time.Second))

@@ -36,8 +36,8 @@ func noted(p *Recorder) {
 		Last: walsurgery.Position{Index: 9, Term: 2}, TornAt: "somewhere"}
 	p.OnAppend(log, walsurgery.Plan{Owner: log.Metadata, Term: 3, Remove: []uint64{0xb}, Join: []string{"http://a:2380"}, JoinAfter: 1, Snapshot: true}, log, "/data/member/wal.before-a", failover.NoFallback, nil)
 	p.OnAppend(log, walsurgery.Plan{Owner: log.Metadata, Term: 3}, log, "", failover.FallbackSilent, errors.New("the disk"))
-	p.OnDataRead(failover.Data{Problem: failover.WALUnreadable})
-	p.OnRejoin(nil, failover.Action{ID: 0xc, Cluster: 7}, false, failover.WALUnreadable, "kept")
+	p.OnDataRead(failover.Data{Problem: failover.DataUnreadable})
+	p.OnRejoin(nil, failover.Action{ID: 0xc, Cluster: 7}, false, failover.DataUnreadable, "kept")
 }
 
 // Every field that a post-mortem has is in docs/formats.md, and the other way round.

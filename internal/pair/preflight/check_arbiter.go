@@ -85,8 +85,8 @@ func checkRecord(f *Facts) check.Result {
 // clearedByAgents says whether a reason goes away by itself once the agents run.
 func clearedByAgents(r failover.Reason) bool {
 	switch r {
-	case failover.RecordMissing, failover.TokenMissing, failover.TokenBad,
-		failover.TokenMisnamed, failover.TokenLate, failover.TokenPending, failover.VoteUnsure,
+	case failover.RecordMissing, failover.TokenMissing,
+		failover.TokenLate, failover.TokenPending, failover.VoteUnsure,
 		failover.ThirdVoterSince, failover.LogCompacted:
 		return true
 	}

@@ -37,9 +37,9 @@ func checkDataDir(f *Facts) check.Result {
 	case errors.Is(d.Write, syscall.EROFS):
 		return refuse("if the file system is mounted read-write, the sandbox of the agent's unit is "+
 			"the cause: restart the agent, and add the directory to its ReadWritePaths",
-			"state-unwritable: %v", d.Write)
+			"data-unwritable: %v", d.Write)
 	case d.Write != nil:
-		return refuse("", "state-unwritable: %v", d.Write)
+		return refuse("", "data-unwritable: %v", d.Write)
 	case d.User != 0 && d.User != d.Owner:
 		return refuse("", "%s belongs to user %d, but the agent runs as user %d: etcd would be unable "+
 			"to open the files that the agent writes", f.Settings.DataDir, d.Owner, d.User)
@@ -108,7 +108,7 @@ func checkLocks(f *Facts) check.Result {
 	case l.WALHeld:
 		return refuse("run the agent in etcd's PID namespace or the host's, "+
 			"as etcd's user or with CAP_SYS_PTRACE",
-			"wal-in-use: a process that the agent cannot see holds the WAL")
+			"lock-failed: a process that the agent cannot see holds the WAL")
 	}
 	return ok("free")
 }

@@ -68,11 +68,11 @@ func checkVersion(f *Facts) check.Result {
 	case p.VersionErr != nil && !p.Running && p.Mode == etcdprocess.ModeSignal,
 		errors.Is(p.VersionErr, etcdprocess.ErrUntried),
 		errors.Is(p.VersionErr, etcdprocess.ErrNotRunning):
-		return unchecked("", "version-unknown: %v", p.VersionErr)
+		return unchecked("", "etcd-never-seen: %v", p.VersionErr)
 	case p.VersionErr != nil && !p.Running: // a wrapper has no version before it has started etcd
-		return refuseWithoutBarring("", "version-unknown: %v", p.VersionErr)
+		return refuseWithoutBarring("", "etcd-never-seen: %v", p.VersionErr)
 	case p.VersionErr != nil:
-		return refuse("", "version-unknown: %v", p.VersionErr)
+		return refuse("", "etcd-never-seen: %v", p.VersionErr)
 	}
 	return evaluateVersion(p.Version)
 }

@@ -310,7 +310,7 @@ func TestDurable(t *testing.T) {
 
 // A log that was set aside is found if it is whole there, under the name that a killed Reset leaves as well.
 func TestSetAside(t *testing.T) {
-	for _, name := range []string{"member.set-aside-wal-unreadable-1", "member.prepared-0000000000000001"} {
+	for _, name := range []string{"member.set-aside-data-unreadable-1", "member.prepared-0000000000000001"} {
 		dir := t.TempDir()
 		want := map[string][]byte{"0.wal": []byte("0"), "1.wal": []byte("1")}
 		for _, got := range []string{"", "0", "x"} {

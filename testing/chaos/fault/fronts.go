@@ -41,9 +41,6 @@ func fronts() (all []Fault) {
 	return all
 }
 
-// frontReasons are what an agent says of a write that no read shows.
-var frontReasons = []string{"write-not-shown", "claim-not-stored"}
-
 // noticeTimeout covers two of the agents' notes, of which the first may be stored just in time.
 const noticeTimeout = 135 * time.Second
 
@@ -88,9 +85,9 @@ func (x *behindFront) namesCause(ctx context.Context, site string) error {
 	if err != nil {
 		return err
 	}
-	if h.Armed || h.Remedy == "" || !slices.Contains(frontReasons, h.Reason) {
-		return fmt.Errorf("%s is %s after %d misleading answers, and should say one of %s",
-			site, h, x.Front.Misled(site), frontReasons)
+	if h.Armed || h.Remedy == "" || h.Reason != "write-failed" {
+		return fmt.Errorf("%s is %s after %d misleading answers, and should say write-failed",
+			site, h, x.Front.Misled(site))
 	}
 	if x.Front.Misled(site) == 0 {
 		return fmt.Errorf("%s is %s, although the front has not misled it", site, h)

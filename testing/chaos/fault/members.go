@@ -85,11 +85,11 @@ func removedByHand(ctx context.Context, s *Stage) error {
 		return err
 	}
 	err = do(ctx, func(context.Context) error { return s.Up(s.Target) },
-		func(ctx context.Context) error { return s.WaitForReason(ctx, s.Target, "own-removal") },
+		func(ctx context.Context) error { return s.WaitForReason(ctx, s.Target, "named-other") },
 		func(ctx context.Context) error {
 			return s.ExpectNoWrites(ctx, "only the removed member is there", s.Between(3*time.Second, 5*time.Second))
-		}, func(ctx context.Context) error { return s.WaitForReason(ctx, s.Target, "own-removal") },
-		func(context.Context) error { s.Note("%s says own-removal", s.Target); return s.Up(s.Other()) }, s.WaitForResume,
+		}, func(ctx context.Context) error { return s.WaitForReason(ctx, s.Target, "named-other") },
+		func(context.Context) error { s.Note("%s says named-other", s.Target); return s.Up(s.Other()) }, s.WaitForResume,
 		func(ctx context.Context) error { return s.WaitForReason(ctx, s.Target, "removed-by-hand") },
 		func(ctx context.Context) error { return s.WaitForReason(ctx, s.Other(), "alone-unclaimed") })
 	if err != nil {

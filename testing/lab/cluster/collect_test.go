@@ -12,7 +12,7 @@ import (
 // is still written to.
 func TestReplaced(t *testing.T) {
 	data := t.TempDir()
-	const log, aside = "member/wal.before-1", "member.set-aside-wal-unreadable-1"
+	const log, aside = "member/wal.before-1", "member.set-aside-data-unreadable-1"
 	for _, path := range []string{log + "/0.wal", log + "/1.wal", aside + "/wal/0.wal", aside + "/snap/db", "member/wal/0.wal", "member/snap/db"} {
 		if err := os.MkdirAll(filepath.Dir(filepath.Join(data, path)), 0o700); err != nil {
 			t.Fatal(err)

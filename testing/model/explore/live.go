@@ -40,7 +40,7 @@ func NewLiveness(off Switches) *Liveness {
 
 // operator are the reasons that say that a person has to do something.
 var operator = map[failover.Reason]bool{
-	failover.ClaimEnd: true, failover.WholeUnknown: true, failover.RolledBack: true, failover.Clone: true,
+	failover.RolledBack: true, failover.Clone: true,
 	failover.RemovedByHand: true, failover.AloneUnclaimed: true, failover.Drained: true,
 	failover.ThirdVoter: true, failover.ForeignLearner: true, failover.RecordOld: true, failover.RecordAbsent: true,
 	// A disk was replaced while the other member may not claim: a person forces a claim for that

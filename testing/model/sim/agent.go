@@ -358,7 +358,7 @@ func (a *agent) data(asked uint64) failover.Data {
 		out.TermAtIndex = d.term(asked)
 	}
 	if d.db.ci > last || snap.index > d.db.ci || d.hs.commit > last {
-		out.Problem = failover.DataInconsistent
+		out.Problem = failover.DataUnreadable
 		return out
 	}
 	kept := d.kept()
@@ -387,7 +387,7 @@ func (a *agent) data(asked uint64) failover.Data {
 	}
 	ents, ok := d.after(d.db.ci)
 	if !ok {
-		out.Problem = failover.DataInconsistent
+		out.Problem = failover.DataUnreadable
 		return out
 	}
 	var tail []failover.ConfChange

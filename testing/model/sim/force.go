@@ -51,7 +51,7 @@ func (w *world) orderOther(end string) string {
 	other := -1
 	for i, s := range w.sites[:2] {
 		// A site that has taken its set-aside data back for the order has another ID by now.
-		refuses := s.name == w.reg.rec.Survivor.Name && s.a.st.Why == failover.URLsUnknown
+		refuses := s.name == w.reg.rec.Survivor.Name && s.a.st.Why == failover.EtcdNeverSeen
 		if s.disk.id != 0 && s.disk.id != w.reg.rec.Survivor.ID && !refuses &&
 			(other < 0 || s.a.st.Phase == failover.Fenced) {
 			other = i
