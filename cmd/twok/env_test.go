@@ -31,7 +31,7 @@ func commands(cs []*cli.Command, f func(c *cli.Command)) {
 func TestEveryFlagHasItsVariable(t *testing.T) {
 	typed := strings.Fields("check yes accept-data-loss override-live-survivor record-lost acknowledge rebind dry-run " +
 		"for reason man print skip-check purge remove at-shutdown join no-endpoints earlier may-stop " +
-		"control-plane-endpoint cert-san keep-old health-address replay-leased show-values join-token-for invitation")
+		"control-plane-endpoint cert-san keep-old health-address replay-leased show-values join-token-for invitation restart-etcd")
 	n := 0
 	commands(app().Commands, func(c *cli.Command) {
 		for _, f := range c.Flags {

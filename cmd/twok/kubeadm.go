@@ -19,6 +19,7 @@ import (
 	"twok/internal/daemon/setting"
 	"twok/internal/install"
 	"twok/internal/kubeadm"
+	"twok/internal/kubeadm/change"
 	"twok/internal/kubeadm/check"
 	"twok/internal/kubeadm/facts"
 	"twok/internal/kubeadm/watch"
@@ -43,6 +44,7 @@ Only the two members of a pair need --join, which prompts for the join token pri
 "twok service install arbiter". To use another store, pass --arbiter and its credentials.`,
 		Subcommands: []*cli.Command{
 			kubeadmInstallCommand(), kubeadmCheckCommand(), kubeadmRemoveCommand(), kubeadmWatchCommand(),
+			kubeadmBootCommand(),
 		},
 	}
 }
@@ -68,9 +70,9 @@ func kubeadmInstallCommand() *cli.Command {
 Installs the proxy, and restarts the node's kubelet, controller manager and scheduler to use it.
 kube-proxy is switched over once every node has the proxy. On a control-plane node, it also
 installs the agent if etcd has two members, or "twok leader" if it has more. etcd is not
-restarted and no write fails, unless etcd 3.6 is running with outdated voters
-(docs/limits.md#upgrades-to-etcd-36). Worker nodes ignore all flags except --mode, so you can run
-the same command on every node.
+restarted and no write fails, unless you pass --restart-etcd or etcd 3.6 is running with outdated
+voters (docs/limits.md#upgrades-to-etcd-36). Worker nodes ignore all flags except --mode, so you can
+run the same command on every node.
 
 The only control-plane node gets the agent if you pass --join or --arbiter.
 
@@ -116,6 +118,8 @@ func (o *kubeadmInstallOptions) settings() (own setting.Set) {
 			"also route pods to the API server in their zone; restarts each API server once").Typed(),
 		setting.Bool(&o.NoEndpoints, "no-endpoints",
 			"undo --endpoints; restarts this node's API server once").Typed(),
+		setting.Bool(&o.RestartEtcd, "restart-etcd", "give etcd's manifest "+facts.JoinOnlyFlag+
+			" now, and not at the next boot; restarts etcd if it lacks that flag").Typed(),
 		setting.Parsed(&o.HealthHost, "health-address", "IP `ADDRESS` of the services' health ports, "+
 			"which have no authentication; 0.0.0.0 lets Prometheus reach them", parseIP, strings.Clone).
 			Default("unchanged, or 127.0.0.1").Typed(),
@@ -343,6 +347,32 @@ func (o *kubeadmCheckOptions) show(c *cli.Context, report check.Report) error {
 		return cmp.Or(ui.PrintJSON(c.App.Writer, report), report.Err())
 	}
 	return cmp.Or(report.Show(c.App.Writer), report.Err())
+}
+
+func kubeadmBootCommand() *cli.Command {
+	return newCommand(&kubeadmBootOptions{}, &cli.Command{
+		Name: "before-kubelet", Usage: "keep etcd from founding a cluster on an empty disk",
+		Description: `The watcher's unit runs this command during a boot. On a node with the
+agent, it adds --initial-cluster-state=existing to etcd's manifest, if --initial-cluster lists no
+other member. It does nothing while the kubelet or etcd is running, because etcd would be restarted.
+
+Exit codes:
+0   the manifest was changed, or there was nothing to do
+1   the manifest cannot be changed, or any other error
+2   usage error`,
+	})
+}
+
+type kubeadmBootOptions struct{}
+
+func (*kubeadmBootOptions) settings() setting.Set { return nil }
+
+func (*kubeadmBootOptions) run(c *cli.Context) error {
+	changed, err := change.BeforeKubelet()
+	if changed && err == nil {
+		_, err = fmt.Fprintln(c.App.Writer, "added", facts.JoinOnlyFlag, "to", facts.EtcdManifest)
+	}
+	return err
 }
 
 const kubeadmWatchUsage = "run the watcher, which twok kubeadm install sets up on each node"

@@ -14,9 +14,10 @@
 //
 // Invariants:
 //
-//  1. etcd's manifest and admin.conf are never changed. kubeadm prints the server of admin.conf in
-//     its command for joining, and people copy that file to other machines.
+//  1. admin.conf is never changed. kubeadm prints its server in the command for joining, and people
+//     copy that file to other machines.
 //  2. What is needed to take a change back is in the state file before the change is made.
 //  3. What a person has set up, such as a static pod of twok, is used and left as it is.
 //  4. All steps of a plan are checked before the first one is carried out.
+//  5. etcd's manifest is changed only during a boot or on request, because that restarts etcd.
 package kubeadm

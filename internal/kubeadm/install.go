@@ -35,6 +35,7 @@ type InstallOptions struct {
 	JoinToken              func(context.Context) (string, error) // as in install.Options
 	Endpoints              bool
 	NoEndpoints            bool          // takes Endpoints back
+	RestartEtcd            bool          // with JoinOnlyFlag, and not only at the next boot
 	Endpoint               string        // HOST[:PORT] that becomes the controlPlaneEndpoint, or empty
 	CertSAN                string        // one more name for the apiserver's certificate, or empty
 	Witness                string        // the name of the node at the third site, or empty
@@ -75,6 +76,7 @@ func Install(ctx context.Context, o InstallOptions) (Outcome, error) {
 	for _, part := range []func(context.Context) error{
 		in.takeLossSettings, in.explainPreference, in.planAddress, in.planCertSAN,
 		in.planProxy, in.planClients, in.planGuard, in.planPublisher, in.planDNS, in.planWatcher,
+		in.planJoinOnly,
 	} {
 		if err := part(ctx); err != nil {
 			return Outcome{}, err
@@ -531,7 +533,8 @@ func (in *installer) explainPreference(context.Context) error {
 	return nil
 }
 
-// planWatcher comes last, because with its report the cluster begins to rely on this node's proxy.
+// planWatcher comes after all that can be taken back, because with its report the cluster begins to
+// rely on this node's proxy.
 func (in *installer) planWatcher(ctx context.Context) error {
 	o := install.Options{SkipCheck: true, Settings: in.InstallOptions.Watcher}
 	s, err := in.serviceStep(ctx, install.KubeadmWatcher(), "which repeats the checks, acts when a "+

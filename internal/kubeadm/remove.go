@@ -78,16 +78,17 @@ func Remove(ctx context.Context, o RemoveOptions) (Outcome, error) {
 
 func (r *remover) planSteps(steps []change.RemovalStep) {
 	parts := map[change.RemovalStep]func(){
-		change.RemoveGuard:      r.planGuard,
-		change.RemoveWatcher:    r.planWatcher,
-		change.RemoveNotes:      r.planNotes,
-		change.RemovePublisher:  func() { r.planService(install.Endpoints()) },
-		change.TakeFlagOut:      r.planRestart,
-		change.ReleaseService:   r.planRelease,
-		change.RestoreKubeProxy: r.planKubeProxy,
-		change.RestoreClients:   r.planClients,
-		change.RemoveProxy:      r.planProxy,
-		change.DeleteState:      r.planState,
+		change.RemoveGuard:       r.planGuard,
+		change.RemoveWatcher:     r.planWatcher,
+		change.RemoveNotes:       r.planNotes,
+		change.RestoreEtcdConfig: r.planEtcdConfig,
+		change.RemovePublisher:   func() { r.planService(install.Endpoints()) },
+		change.TakeFlagOut:       r.planRestart,
+		change.ReleaseService:    r.planRelease,
+		change.RestoreKubeProxy:  r.planKubeProxy,
+		change.RestoreClients:    r.planClients,
+		change.RemoveProxy:       r.planProxy,
+		change.DeleteState:       r.planState,
 	}
 	for _, step := range steps {
 		parts[step]()

@@ -111,7 +111,12 @@ func SetFlag(ctx context.Context, on bool, timeout time.Duration, log io.Writer)
 // WriteClusterFlag puts the flag into kubeadm's configuration, from which `kubeadm upgrade` and
 // `join` write the manifest, or takes it out.
 func WriteClusterFlag(ctx context.Context, a facts.API, config corev1.ConfigMap, on bool) error {
-	text, err := configurationWithFlag(config.Data[kubeadmConfigKey], on)
+	return editConfiguration(ctx, a, config, configurationWithFlag, on)
+}
+
+func editConfiguration(ctx context.Context, a facts.API, config corev1.ConfigMap,
+	edit func(text string, on bool) (string, error), on bool) error {
+	text, err := edit(config.Data[kubeadmConfigKey], on)
 	if err != nil {
 		return fmt.Errorf("the ConfigMap kube-system/kubeadm-config: %w", err)
 	}
@@ -133,23 +138,31 @@ func configHasFlag(config corev1.ConfigMap) bool {
 type fields map[string]json.RawMessage
 
 func configurationWithFlag(text string, on bool) (string, error) {
-	return editAPIServer(text, func(config, apiServer fields) (bool, error) {
-		edit := editArgList
-		if string(config["apiVersion"]) == `"kubeadm.k8s.io/v1beta3"` {
-			edit = editArgMap
-		}
-		args, changed, err := edit(apiServer["extraArgs"], on)
-		apiServer["extraArgs"] = args
-		if string(args) == "[]" || string(args) == "{}" {
-			delete(apiServer, "extraArgs")
-		}
-		return changed, err
+	return editSection(text, "apiServer", func(config, apiServer fields) (bool, error) {
+		return extraArg{facts.ReconcilerName, "none"}.edit(config, apiServer, on)
 	})
+}
+
+// extraArg is a flag in a ClusterConfiguration.
+type extraArg struct{ name, value string }
+
+// edit adds the flag to a component, or takes it out.
+func (e extraArg) edit(config, component fields, on bool) (bool, error) {
+	edit := e.editList
+	if string(config["apiVersion"]) == `"kubeadm.k8s.io/v1beta3"` {
+		edit = e.editMap
+	}
+	args, changed, err := edit(component["extraArgs"], on)
+	component["extraArgs"] = args
+	if string(args) == "[]" || string(args) == "{}" {
+		delete(component, "extraArgs")
+	}
+	return changed, err
 }
 
 // ConfigurationWithSAN adds a name to the certSANs of a ClusterConfiguration.
 func ConfigurationWithSAN(text, name string) (string, error) {
-	return editAPIServer(text, func(_, apiServer fields) (changed bool, err error) {
+	return editSection(text, "apiServer", func(_, apiServer fields) (changed bool, err error) {
 		var names []string
 		if err := decode(apiServer["certSANs"], &names); err != nil || slices.Contains(names, name) {
 			return false, err
@@ -159,9 +172,9 @@ func ConfigurationWithSAN(text, name string) (string, error) {
 	})
 }
 
-// editAPIServer edits a ClusterConfiguration. The result has its keys in order, as kubeadm writes
-// it.
-func editAPIServer(text string, edit func(config, apiServer fields) (bool, error)) (string, error) {
+// editSection edits a part of a ClusterConfiguration. The result has its keys in order, as kubeadm
+// writes it.
+func editSection(text, key string, edit func(config, part fields) (bool, error)) (string, error) {
 	var config fields
 	if err := yaml.Unmarshal([]byte(text), &config); err != nil {
 		return "", err
@@ -169,15 +182,15 @@ func editAPIServer(text string, edit func(config, apiServer fields) (bool, error
 	if config == nil {
 		return "", errors.New("it has no " + kubeadmConfigKey)
 	}
-	apiServer := fields{}
-	if err := decode(config["apiServer"], &apiServer); err != nil {
+	part := fields{}
+	if err := decode(config[key], &part); err != nil {
 		return "", err
 	}
-	changed, err := edit(config, apiServer)
+	changed, err := edit(config, part)
 	if err != nil || !changed {
 		return text, err
 	}
-	config["apiServer"], err = json.Marshal(apiServer)
+	config[key], err = json.Marshal(part)
 	if err != nil {
 		return "", err
 	}
@@ -193,10 +206,11 @@ func decode[T any](field json.RawMessage, value *T) error {
 	return json.Unmarshal(field, value)
 }
 
-func editArgList(field json.RawMessage, on bool) (_ json.RawMessage, changed bool, err error) {
-	name := strconv.Quote(facts.ReconcilerName)
+func (e extraArg) editList(field json.RawMessage, on bool) (_ json.RawMessage, _ bool, err error) {
+	name := strconv.Quote(e.name)
+	value := strconv.Quote(e.value)
 	isNamed := func(arg fields) bool { return string(arg["name"]) == name }
-	isFlag := func(arg fields) bool { return isNamed(arg) && string(arg["value"]) == `"none"` }
+	isFlag := func(arg fields) bool { return isNamed(arg) && string(arg["value"]) == value }
 	var args []fields
 	if err := decode(field, &args); err != nil || slices.ContainsFunc(args, isFlag) == on {
 		return nil, false, err
@@ -205,20 +219,20 @@ func editArgList(field json.RawMessage, on bool) (_ json.RawMessage, changed boo
 	args = slices.DeleteFunc(args,
 		func(arg fields) bool { return isNamed(arg) && string(arg["value"]) != `"lease"` })
 	if on {
-		args = append(args, fields{"name": []byte(name), "value": []byte(`"none"`)})
+		args = append(args, fields{"name": []byte(name), "value": []byte(value)})
 	}
 	field, err = json.Marshal(args)
 	return field, true, err
 }
 
-func editArgMap(field json.RawMessage, on bool) (_ json.RawMessage, changed bool, err error) {
+func (e extraArg) editMap(field json.RawMessage, on bool) (_ json.RawMessage, _ bool, err error) {
 	args := map[string]string{}
-	if err := decode(field, &args); err != nil || (args[facts.ReconcilerName] == "none") == on {
+	if err := decode(field, &args); err != nil || (args[e.name] == e.value) == on {
 		return nil, false, err
 	}
-	delete(args, facts.ReconcilerName)
+	delete(args, e.name)
 	if on {
-		args[facts.ReconcilerName] = "none"
+		args[e.name] = e.value
 	}
 	field, err = json.Marshal(args)
 	return field, true, err

@@ -3,6 +3,7 @@
 //	kubeproxy.go             the server in the ConfigMap kube-proxy, and its restart
 //	flag.go, flag_keeper.go  the steps by which an apiserver gets its flag, and loses it again
 //	apiserver.go             that flag in the manifest and in kubeadm-config
+//	etcd.go                  etcd's flag against a new cluster, in both too
 //	turn.go                  the Lease for the restart of an apiserver
 //	dns.go                   the move of a replica of CoreDNS
 //	report.go, files.go      the node's report, its state file and its kubeconfigs

@@ -108,6 +108,7 @@ const (
 	RemoveGuard RemovalStep = iota
 	RemoveWatcher
 	RemoveNotes
+	RestoreEtcdConfig
 	RemovePublisher
 	TakeFlagOut
 	ReleaseService
@@ -120,8 +121,8 @@ const (
 // DecideRemoval keeps the state file for as long as the cluster's objects are not restored.
 func DecideRemoval(phase facts.EndpointsPhase, inManifest, hasAPI bool) (steps []RemovalStep) {
 	for step := range DeleteState + 1 {
-		needsAPI := step == RemoveNotes || step == ReleaseService || step == RestoreKubeProxy ||
-			step == DeleteState
+		needsAPI := step == RemoveNotes || step == RestoreEtcdConfig || step == ReleaseService ||
+			step == RestoreKubeProxy || step == DeleteState
 		switch {
 		case needsAPI && !hasAPI:
 		case step == TakeFlagOut && (phase == facts.EndpointsOff || !inManifest):

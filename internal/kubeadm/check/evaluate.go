@@ -248,6 +248,10 @@ func evaluateOwnEtcd(f *facts.Facts) check.Result {
 	case f.Agent.Problem == "" && f.Node.StopsPodsFirst && !f.Agent.InPod && !f.Node.Etcd.OnHost:
 		return warned("the agent is armed, but the kubelet's shutdownGracePeriod stops etcd before it "+
 			"can hand over", "run `systemctl stop kubelet` before a reboot")
+	case f.Agent.Problem == "" && f.Node.Etcd.Founds:
+		return warned("the agent is armed, but etcd.yaml lacks "+facts.JoinOnlyFlag+
+			", so on an empty disk etcd could accept writes for a moment",
+			facts.InstallCommand+" --restart-etcd; or without that flag, and then reboot this node")
 	}
 	return evaluateService(f.Agent, "the agent is armed")
 }

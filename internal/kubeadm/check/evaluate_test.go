@@ -165,3 +165,13 @@ func TestKubeProxyThatIsTurnedOff(t *testing.T) {
 		}
 	}
 }
+
+func TestManifestThatFoundsACluster(t *testing.T) {
+	for founds, want := range map[bool]check.State{false: check.OK, true: check.Warning} {
+		f := factstest.ProtectedNode()
+		f.Node.Etcd.Founds = founds
+		if r := evaluateOwnEtcd(f); r.State != want || strings.Contains(r.Remedy, "--restart-etcd") != founds {
+			t.Errorf("founds is %t: %+v", founds, r)
+		}
+	}
+}

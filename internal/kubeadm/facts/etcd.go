@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
+	etcdapi "twok/internal/etcd/api"
 	etcdprocess "twok/internal/etcd/process"
 	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/install"
@@ -19,13 +21,29 @@ type LocalEtcd struct {
 	port    clientport.Config // without a URL while one on the host is down
 	OnHost  bool              // and not in kubeadm's static pod
 	Name    string            // of one that runs on the host
+	Founds  bool              // see StaticPod.Founds
+}
+
+// etcd's manifest, and the flag with which etcd founds no cluster on an empty disk.
+const (
+	EtcdManifest = manifestDir + "/etcd.yaml"
+	StateName    = "initial-cluster-state"
+	JoinOnlyFlag = "--" + StateName + "=existing"
+)
+
+// Founds says whether this is an etcd that would make a new cluster of itself on an empty disk.
+// kubeadm writes such a manifest on the first node, and at an upgrade on each.
+func (p StaticPod) Founds() bool {
+	return path.Base(p.Command[0]) == "etcd" && p.Flag("config-file") == "" &&
+		!strings.Contains(p.Flag("initial-cluster"), ",") && p.Flag(StateName) != "existing"
 }
 
 // etcdInPod uses the certificate that kubeadm also makes valid for clients.
 func etcdInPod(pod StaticPod) *LocalEtcd {
 	url, _, _ := strings.Cut(pod.Flag("listen-client-urls"), ",")
 	return &LocalEtcd{DataDir: pod.Flag("data-dir"), port: clientport.Config{URLs: []string{url},
-		Cert: pod.Flag("cert-file"), Key: pod.Flag("key-file"), CA: pod.Flag("trusted-ca-file")}}
+		Cert: pod.Flag("cert-file"), Key: pod.Flag("key-file"), CA: pod.Flag("trusted-ca-file")},
+		Founds: pod.Founds()}
 }
 
 // etcdOf is how an apiserver reaches its etcd.
@@ -78,9 +96,9 @@ func etcdOnHost(ctx context.Context, apiserver StaticPod) (*LocalEtcd, error) {
 	return nil, nil
 }
 
-func (e LocalEtcd) survey(ctx context.Context) (voters int, leads bool, err error) {
+func (e LocalEtcd) ask(ctx context.Context) (a etcdapi.Answer, err error) {
 	if len(e.port.URLs) == 0 {
-		return 0, false, fmt.Errorf("no etcd is running with the data directory %s", e.DataDir)
+		return a, fmt.Errorf("no etcd is running with the data directory %s", e.DataDir)
 	}
 	answers, err := e.port.Survey(ctx)
 	if err == nil {
@@ -90,14 +108,28 @@ func (e LocalEtcd) survey(ctx context.Context) (voters int, leads bool, err erro
 		err = errors.New("it is a learner")
 	}
 	if err != nil {
-		return 0, false, fmt.Errorf("etcd at %s: %w", e.port.URLs[0], err)
+		return a, fmt.Errorf("etcd at %s: %w", e.port.URLs[0], err)
 	}
-	for _, m := range answers[0].Members {
+	return answers[0], nil
+}
+
+func (e LocalEtcd) survey(ctx context.Context) (voters int, leads bool, err error) {
+	a, err := e.ask(ctx)
+	for _, m := range a.Members {
 		if !m.Learner {
 			voters++
 		}
 	}
-	return voters, answers[0].Leader == answers[0].Member, nil
+	return voters, err == nil && a.Leader == a.Member, err
+}
+
+// Votes fails unless the member is a voter, and has a leader.
+func (e LocalEtcd) Votes(ctx context.Context) error {
+	a, err := e.ask(ctx)
+	if err == nil && a.Leader == 0 {
+		return errors.New("it has no leader")
+	}
+	return err
 }
 
 // FindEtcd says how a control-plane node reaches the cluster's etcd: at its own member if it has

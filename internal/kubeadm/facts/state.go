@@ -30,6 +30,8 @@ type State struct {
 	Endpoints   EndpointsPhase    `json:"endpoints,omitempty"`
 	// Applications lets the watcher act on lost nodes. An upgrade of the package alone does not.
 	Applications bool `json:"applications,omitempty"`
+	// JoinOnly says that kubeadm-config has got JoinOnlyFlag from this node.
+	JoinOnly bool `json:"join_only,omitempty"`
 
 	Exists bool `json:"-"` // there was a file
 }

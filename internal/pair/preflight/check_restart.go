@@ -116,7 +116,7 @@ func checkInitialCluster(f *Facts) check.Result {
 	case p.FlagsErr != nil || !p.Running:
 		return unchecked("start etcd", "not checked: the flags of a running etcd are not known")
 	case p.Flags.Founds && p.Restarter.Pod && strings.HasPrefix(p.Flags.PeerTLS.Cert, kubeadmPKI):
-		// kubeadm writes that flag anew at each upgrade, so a warning could never be put right.
+		// `twok kubeadm check` warns instead, because its installer can put that right for good.
 		return ok("as set by kubeadm: on an empty disk the agent, which starts before the kubelet, " +
 			"stops a new cluster as soon as etcd has created it")
 	case p.Flags.Founds && !p.Next.OnlyJoins:

@@ -34,7 +34,12 @@ func TestKubeadmCommands(t *testing.T) {
 	c := newCluster(t, formerRelease, false)
 	c.prepare()
 	c.install(c.w, c.a, c.b)
+	c.a.Says("twok kubeadm check", 0, "--restart-etcd")
+	c.a.Says("twok kubeadm install --restart-etcd; "+joinsOnly, 0)
+	c.protected()
 	c.upgrade()
+	c.a.Run(joinsOnly)
+	c.b.Run(joinsOnly)
 	c.renewCertificates()
 	c.replaceNode(c.b)
 	c.loseNode(c.a)
@@ -89,9 +94,10 @@ func (c *cluster) copyArbiterFiles(m *lab.Machine, ca, token string) {
 	m.Put("/etc/twok/"+token, []byte(c.third.Run("cat /etc/twok-arbiter/token")), 0o600)
 }
 
-// nodeFiles shows what `twok kubeadm` may change on a node, but for the arbiter's two files.
+// nodeFiles shows what `twok kubeadm` may change on a node, but for the arbiter's two files
+// and the line that stays in etcd's manifest.
 const nodeFiles = `find /etc/kubernetes /etc/systemd /etc/twok /var/lib/twok* \( -type f -o -type l \) \
-	! -name 'arbiter-*' ! -name 'discovered*' -printf '%p %m %u ' -exec sh -c 'sha256sum <$0' {} \; 2>/dev/null | sort`
+	! -name 'arbiter-*' ! -name 'discovered*' -printf '%p %m %u ' -exec sh -c 'grep -av -e --initial-cluster-state=existing $0 | sha256sum' {} \; 2>/dev/null | sort`
 
 // snapshot has the files of all nodes, and the objects that `twok kubeadm` may change.
 func (c *cluster) snapshot() (text string) {
@@ -280,6 +286,9 @@ func (c *cluster) loseNode(m *lab.Machine) {
 	c.recovers("after the boot of " + m.Name)
 }
 
+// joinsOnly fails if etcd runs with flags that would found a cluster on an empty disk.
+const joinsOnly = "grep -a -e --initial-cluster-state=existing /proc/$(pidof etcd)/cmdline"
+
 func (c *cluster) reboot(m *lab.Machine) {
 	other := c.otherOfPair(m)
 	c.survive(m.Name+" shuts down", other, c.others(m), func() { c.shutDown(m) })
@@ -287,6 +296,7 @@ func (c *cluster) reboot(m *lab.Machine) {
 	c.heal()
 	m.PowerOn()
 	c.recovers("after the reboot of " + m.Name)
+	m.Run(joinsOnly)
 }
 
 // backOff has the kubelet of a cut-off node wait for 80 s before it starts etcd and the apiserver
