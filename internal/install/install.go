@@ -120,7 +120,7 @@ func (svc Service) Install(ctx context.Context, o Options) (Result, error) {
 // changes anything.
 type Prepared struct {
 	in     *installation
-	before *systemd.Snapshot // nil before Apply
+	before systemd.Snapshot // empty before Apply
 }
 
 // Prepare makes the plan, and changes nothing.
@@ -185,10 +185,10 @@ func (p *Prepared) Apply(ctx context.Context) (_ Result, err error) {
 // Undo takes Apply back, however far it came. It is not for an agent in supervise mode. An agent
 // stays with a new arbiter, because the pair has left the old one.
 func (p *Prepared) Undo(ctx context.Context) error {
-	if p.before == nil || p.in.move == toNewArbiter {
+	if p.in.move == toNewArbiter {
 		return nil
 	}
-	return p.before.Restore(ctx, p.in.options.Log)
+	return p.in.Undo(ctx, p.in.options.Log, p.before)
 }
 
 // prepare makes the plan, and changes nothing.

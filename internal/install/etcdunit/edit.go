@@ -28,9 +28,10 @@ type Change struct {
 type Edit struct {
 	Changes []Change
 
-	unit  *Unit
-	texts map[string]string
-	paths []string // of the texts that are new, in the order of the changes
+	unit   *Unit
+	texts  map[string]string
+	paths  []string         // of the texts that are new, in the order of the changes
+	before systemd.Snapshot // of those files, when Apply began
 }
 
 const dropInText = `# Written by twok. You may edit this file.
@@ -121,12 +122,13 @@ func (e *Edit) place(c Change) (path, text string) {
 }
 
 // Apply writes the files, and restarts nothing. After an error they are as they were.
-func (e *Edit) Apply(ctx context.Context, log io.Writer) error {
-	if len(e.paths) == 0 {
-		return nil
+func (e *Edit) Apply(ctx context.Context, log io.Writer) (err error) {
+	e.before, err = systemd.Save(e.paths)
+	if err != nil || len(e.paths) == 0 {
+		return err
 	}
 	ctx = context.WithoutCancel(ctx) // etcd may not start with a part of the changes
-	err := e.write(log)
+	err = e.write(log)
 	if err == nil {
 		err = e.verify(ctx)
 	}
@@ -191,14 +193,7 @@ func With(values map[string]string, changes []Change) map[string]string {
 }
 
 // Undo takes Apply back.
-func (e *Edit) Undo(ctx context.Context, log io.Writer) (err error) {
-	for _, path := range slices.Backward(e.paths) {
-		if old, existed := e.unit.texts[path]; existed {
-			fmt.Fprintln(log, "restoring", path)
-			err = errors.Join(err, textfile.Rewrite(path, []byte(old)))
-		} else {
-			err = errors.Join(err, os.RemoveAll(path))
-		}
-	}
-	return errors.Join(err, systemd.Reload(ctx))
+func (e *Edit) Undo(ctx context.Context, log io.Writer) error {
+	_, err := e.before.Restore(ctx, log)
+	return err
 }

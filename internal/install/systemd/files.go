@@ -101,6 +101,9 @@ func write(path string, data []byte, mode fs.FileMode, owner Account) (changed b
 		info.Mode() == mode && info.Sys().(*syscall.Stat_t).Uid == owner.UID {
 		return false, nil
 	}
+	if err := MakeDir(filepath.Dir(path), 0o755, Root); err != nil {
+		return false, err
+	}
 	err = textfile.Replace(path, data, func(f *os.File) error {
 		return errors.Join(f.Chown(int(owner.UID), int(owner.GID)), f.Chmod(mode))
 	})

@@ -63,16 +63,7 @@ func (p *Plan) Print(w io.Writer) error {
 	if p.User.Missing {
 		fmt.Fprintln(&b, "useradd --system", p.User.Name)
 	}
-	for _, path := range slices.Concat(p.Obsolete, p.retired()) {
-		fmt.Fprintln(&b, "rm -f", path)
-	}
-	fmt.Fprintf(&b, "systemctl daemon-reload\nsystemctl enable %s\n", p.Name)
-	for _, unit := range p.Replaces {
-		fmt.Fprintln(&b, "systemctl disable --now", unit)
-	}
-	fmt.Fprintf(&b, "systemctl restart %s  # unless it is already running with this configuration\n",
-		p.Name)
-	_, err := io.WriteString(w, b.String())
+	_, err := io.WriteString(w, b.String()+p.commands(new(false)).String())
 	return err
 }
 
@@ -80,40 +71,43 @@ func (p *Plan) Print(w io.Writer) error {
 // file or started anything. The user must exist.
 func (p *Plan) Apply(ctx context.Context, log io.Writer) (changed bool, err error) {
 	changed, err = p.writeFiles(log)
-	if err != nil {
-		return changed, err
-	}
-	if err := removeFiles(log, p.Obsolete); err != nil {
-		return changed, err
-	}
-	if err := systemctl(ctx, log, "daemon-reload"); err != nil {
-		return changed, err
-	}
-	if err := systemctl(ctx, log, "enable", p.Name); err != nil {
-		return changed, err
-	}
-	// From here on an interruption could leave the machine without its etcd.
-	ctx = context.WithoutCancel(ctx)
-	for _, unit := range p.Replaces {
-		if err := p.replace(ctx, log, unit); err != nil {
-			return changed, err
-		}
-	}
-	s, err := Show(ctx, p.Name)
-	if err == nil && !p.isUpToDate(s) {
-		changed = true
-		err = systemctl(ctx, log, "restart", p.Name)
-	}
-	if retired := p.retired(); err == nil && len(retired) > 0 {
-		err = errors.Join(removeFiles(log, retired), systemctl(ctx, log, "daemon-reload"))
+	if err == nil {
+		err = p.commands(&changed).run(ctx, log)
 	}
 	return changed, err
+}
+
+// commands follow the writing of the files. They set restarted if they restart the service.
+func (p *Plan) commands(restarted *bool) commands {
+	reload := systemctlCommand("daemon-reload")
+	all := commands{removeCommand(p.Obsolete), reload, systemctlCommand("enable", p.Name)}
+	var retired []string // the files of twok's own units among those that are replaced
+	for _, unit := range p.Replaces {
+		all = append(all, command{"systemctl disable --now " + unit + "\n",
+			func(ctx context.Context, log io.Writer) error { return p.replace(ctx, log, unit) }})
+		if strings.HasPrefix(unit, "twok-") {
+			retired = append(retired, filepath.Join(UnitDir, unit))
+		}
+	}
+	all = append(all, command{
+		"systemctl restart " + p.Name + "  # unless it is already running with this configuration\n",
+		func(ctx context.Context, log io.Writer) error {
+			if s, err := Show(ctx, p.Name); err != nil || p.isUpToDate(s) {
+				return err
+			}
+			*restarted = true
+			return Restart(ctx, log, p.Name)
+		}})
+	if len(retired) > 0 {
+		all = append(all, removeCommand(retired), reload)
+	}
+	return all
 }
 
 // replace stops a unit, unless it is the stand-in already, whose stop would stop this service.
 func (p *Plan) replace(ctx context.Context, log io.Writer, unit string) error {
 	if unit != p.StandIn {
-		return disable(ctx, log, unit)
+		return Disable(ctx, log, unit)
 	}
 	s, err := Show(ctx, unit)
 	if err != nil || s.Sub == "exited" {
@@ -125,16 +119,6 @@ func (p *Plan) replace(ctx context.Context, log io.Writer, unit string) error {
 	return stopWithoutDependents(ctx, log, unit)
 }
 
-// retired are the files of twok's own units among those that are replaced.
-func (p *Plan) retired() (paths []string) {
-	for _, unit := range p.Replaces {
-		if strings.HasPrefix(unit, "twok-") {
-			paths = append(paths, filepath.Join(UnitDir, unit))
-		}
-	}
-	return paths
-}
-
 func (p *Plan) writeFiles(log io.Writer) (changed bool, err error) {
 	for _, dir := range p.Dirs {
 		if err := MakeDir(dir, 0o700, p.User); err != nil {
@@ -142,9 +126,6 @@ func (p *Plan) writeFiles(log io.Writer) (changed bool, err error) {
 		}
 	}
 	for _, f := range p.files() {
-		if err := MakeDir(filepath.Dir(f.Path), 0o755, Root); err != nil {
-			return changed, err
-		}
 		if err := backUp(log, f); err != nil {
 			return changed, err
 		}

@@ -27,67 +27,51 @@ type Removal struct {
 // other member first, and no agent would be left here to rejoin.
 const killAll = "[Service]\nKillMode=control-group\nKillSignal=SIGKILL\nSuccessExitStatus=SIGKILL\n"
 
-func (r Removal) paths() []string {
-	paths := slices.Concat(r.DropIns, r.Files)
-	for _, unit := range r.Units {
-		paths = append(paths, filepath.Join(UnitDir, unit))
-	}
-	return paths
-}
-
 // Print shows what Apply would run.
 func (r Removal) Print(w io.Writer) error {
-	var b strings.Builder
-	for _, unit := range r.Units {
-		fmt.Fprintln(&b, "systemctl disable --now", unit)
-	}
-	if r.Restore != "" {
-		fmt.Fprintln(&b, "systemctl enable --now", r.Restore)
-	}
-	for _, path := range r.paths() {
-		fmt.Fprintln(&b, "rm -f", path)
-	}
-	b.WriteString("systemctl daemon-reload\n")
-	_, err := io.WriteString(w, b.String())
+	_, err := fmt.Fprint(w, r.commands(), "systemctl daemon-reload\n")
 	return err
 }
 
-// Apply removes the service, and logs each step. It does not wait for Restore to be ready. The
-// units' files go last, so that a removal that failed can be repeated.
+// commands remove the units' files last, so that a removal that failed can be repeated.
+func (r Removal) commands() commands {
+	paths := slices.Concat(r.DropIns, r.Files)
+	stop := command{run: r.stop}
+	for _, unit := range r.Units {
+		paths = append(paths, filepath.Join(UnitDir, unit))
+		stop.text += "systemctl disable --now " + unit + "\n"
+	}
+	if r.Restore == "" {
+		return commands{stop, removeCommand(paths)}
+	}
+	return commands{systemctlCommand("daemon-reload"), systemctlCommand("enable", r.Restore), stop,
+		{"systemctl start --no-block " + r.Restore + "\n", r.restore}, removeCommand(paths)}
+}
+
+// Apply removes the service, and logs each step. It does not wait for Restore to be ready.
 func (r Removal) Apply(ctx context.Context, log io.Writer) error {
-	ctx = context.WithoutCancel(ctx) // an interruption could leave the machine without its etcd
 	var temporary []string
 	if r.Restore != "" {
 		for _, unit := range r.Units {
 			path := filepath.Join("/run/systemd/system", unit+".d", "zz-twok-remove.conf")
-			if err := MakeDir(filepath.Dir(path), 0o755, Root); err != nil {
-				return err
-			}
 			if _, err := write(path, []byte(killAll), 0o644, Root); err != nil {
 				return err
 			}
 			temporary = append(temporary, path)
 		}
-		err := errors.Join(systemctl(ctx, log, "daemon-reload"),
-			systemctl(ctx, log, "enable", r.Restore))
-		if err != nil {
-			return errors.Join(err, removeFiles(io.Discard, temporary))
-		}
 	}
-	var err error
+	return errors.Join(r.commands().run(ctx, log), removeFiles(io.Discard, temporary),
+		systemctl(context.WithoutCancel(ctx), log, "daemon-reload"))
+}
+
+func (r Removal) stop(ctx context.Context, log io.Writer) (err error) {
 	for _, unit := range r.Units {
-		err = errors.Join(err, disable(ctx, log, unit))
+		err = errors.Join(err, Disable(ctx, log, unit))
 	}
-	if err == nil && r.Stopped != nil {
-		err = r.Stopped()
+	if err != nil || r.Stopped == nil {
+		return err
 	}
-	if err == nil && r.Restore != "" {
-		err = r.restore(ctx, log)
-	}
-	if err == nil {
-		err = removeFiles(log, r.paths())
-	}
-	return errors.Join(err, removeFiles(io.Discard, temporary), systemctl(ctx, log, "daemon-reload"))
+	return r.Stopped()
 }
 
 // restore lets the unit that was only a stand-in run its own command again.
@@ -114,8 +98,8 @@ func stopWithoutDependents(ctx context.Context, log io.Writer, unit string) erro
 	return systemctl(ctx, log, "stop", "--job-mode=ignore-dependencies", unit)
 }
 
-// disable stops a unit and keeps it from starting at boot, if systemd knows it.
-func disable(ctx context.Context, log io.Writer, unit string) error {
+// Disable stops a unit and keeps it from starting at boot, if systemd knows it.
+func Disable(ctx context.Context, log io.Writer, unit string) error {
 	s, err := Show(ctx, unit)
 	switch {
 	case err != nil:

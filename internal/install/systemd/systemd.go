@@ -47,11 +47,6 @@ func Stop(ctx context.Context, log io.Writer, unit string) error {
 	return systemctl(ctx, log, "stop", unit)
 }
 
-// Disable stops a unit, and keeps it from starting at boot.
-func Disable(ctx context.Context, log io.Writer, unit string) error {
-	return disable(ctx, log, unit)
-}
-
 // Enable has a unit start now and at each boot. It does not wait until the unit is ready.
 func Enable(ctx context.Context, log io.Writer, unit string) error {
 	if err := ResetFailed(ctx, unit); err != nil {

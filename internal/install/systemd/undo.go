@@ -3,6 +3,7 @@ package systemd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -11,11 +12,10 @@ import (
 	"syscall"
 )
 
-// Snapshot holds the files of a plan as they were before Apply.
+// Snapshot holds files as they were before a change.
 type Snapshot struct {
-	unit    string
 	files   []savedFile
-	missing []string // the paths that Apply creates
+	missing []string
 }
 
 type savedFile struct {
@@ -25,27 +25,17 @@ type savedFile struct {
 	owner Account
 }
 
-// Snapshot is for a plan that replaces no other unit.
-func (p *Plan) Snapshot() (*Snapshot, error) {
-	s := &Snapshot{unit: p.Name}
-	var written []string
-	for _, f := range p.files() {
-		written = append(written, f.Path)
-	}
-	for _, path := range slices.Concat(written, p.Obsolete) {
-		info, err := os.Stat(path)
-		if errors.Is(err, fs.ErrNotExist) {
-			if slices.Contains(written, path) {
-				s.missing = append(s.missing, path)
-			}
+// Save also notes which of the files do not exist.
+func Save(paths []string) (s Snapshot, err error) {
+	for _, path := range paths {
+		info, statErr := os.Stat(path)
+		if errors.Is(statErr, fs.ErrNotExist) {
+			s.missing = append(s.missing, path)
 			continue
 		}
-		if err != nil {
-			return nil, err
-		}
 		data, err := os.ReadFile(path)
-		if err != nil {
-			return nil, err
+		if err := errors.Join(statErr, err); err != nil {
+			return s, err
 		}
 		st := info.Sys().(*syscall.Stat_t)
 		s.files = append(s.files, savedFile{path, data, info.Mode(), Account{UID: st.Uid, GID: st.Gid}})
@@ -53,32 +43,49 @@ func (p *Plan) Snapshot() (*Snapshot, error) {
 	return s, nil
 }
 
-// Restore puts the files back. A service that had a unit runs with them, even if it was stopped,
-// because its clients may need it. A new one is removed.
-func (s *Snapshot) Restore(ctx context.Context, log io.Writer) error {
-	isNew := slices.Contains(s.missing, filepath.Join(UnitDir, s.unit))
-	if isNew {
-		if err := disable(ctx, log, s.unit); err != nil {
-			return err
-		}
-	}
-	changed := len(s.missing) > 0
+// Restore puts back as many of the files as it can, and has systemd read them. It says whether one
+// had changed.
+func (s Snapshot) Restore(ctx context.Context, log io.Writer) (changed bool, err error) {
 	for _, f := range s.files {
-		// The directory of an obsolete drop-in was removed with it.
-		if err := MakeDir(filepath.Dir(f.path), 0o755, Root); err != nil {
-			return err
+		if target, linkErr := filepath.EvalSymlinks(f.path); linkErr == nil { // else it was removed
+			f.path = target
 		}
-		wrote, err := write(f.path, f.data, f.mode, f.owner)
-		if err != nil {
-			return err
+		wrote, writeErr := write(f.path, f.data, f.mode, f.owner)
+		if wrote {
+			fmt.Fprintln(log, "restored", f.path)
 		}
 		changed = changed || wrote
+		err = errors.Join(err, writeErr)
 	}
-	if err := removeFiles(log, s.missing); err != nil || !changed {
+	changed = changed || slices.ContainsFunc(s.missing, exists)
+	return changed, errors.Join(err, removeFiles(log, s.missing), Reload(ctx))
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// Snapshot is for a plan that replaces no other unit.
+func (p *Plan) Snapshot() (Snapshot, error) {
+	var written []string
+	for _, f := range p.files() {
+		written = append(written, f.Path)
+	}
+	return Save(append(written, p.Obsolete...))
+}
+
+// Undo goes back to the files from before Apply. A service that had a unit runs with them, even if
+// it was stopped, because its clients may need it. A new one is removed.
+func (p *Plan) Undo(ctx context.Context, log io.Writer, before Snapshot) error {
+	isNew := slices.Contains(before.missing, p.unitFile().Path)
+	if isNew {
+		if err := Disable(ctx, log, p.Name); err != nil {
+			return err
+		}
+	}
+	if changed, err := before.Restore(ctx, log); err != nil || !changed || isNew {
 		return err
 	}
-	if err := systemctl(ctx, log, "daemon-reload"); err != nil || isNew {
-		return err
-	}
-	return Restart(ctx, log, s.unit)
+	return Restart(ctx, log, p.Name)
 }

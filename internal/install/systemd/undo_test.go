@@ -1,22 +1,47 @@
 package systemd
 
 import (
+	"errors"
+	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 )
 
-func TestSnapshotHasObsoleteFiles(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "notify-url")
-	if err := os.WriteFile(file, []byte("secret"), 0o600); err != nil {
-		t.Fatal(err)
+func TestSnapshotRestores(t *testing.T) {
+	if os.Getuid() != 0 {
+		t.Skip("a restored directory belongs to root")
 	}
-	p := Plan{Name: "twok-test.service", Unit: &Unit{}, Settings: &Settings{Path: file + ".env"},
-		Obsolete: []string{file, file + ".gone"}}
+	dir := t.TempDir()
+	in := func(name string) string { return filepath.Join(dir, name) }
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Setenv("PATH", dir)
+	must(errors.Join(os.WriteFile(in("systemctl"), []byte("#!/bin/sh\n"), 0o700), os.Mkdir(in("d"), 0o755),
+		os.WriteFile(in("d/obsolete"), []byte("old"), 0o600), os.WriteFile(in("target"), []byte("old"), 0o600),
+		os.Symlink("target", in("link"))))
+	p := Plan{Name: "twok-test.service", Unit: &Unit{}, Settings: &Settings{Path: in("new")},
+		Files: []File{{Path: in("link")}}, Obsolete: []string{in("d/obsolete"), in("gone")}}
 	s, err := p.Snapshot()
-	if err != nil || len(s.files) != 1 || string(s.files[0].data) != "secret" ||
-		slices.Contains(s.missing, file+".gone") {
-		t.Errorf("%+v, %v", s, err)
+	must(err)
+	must(errors.Join(os.RemoveAll(in("d")), os.WriteFile(in("link"), nil, 0), os.WriteFile(in("new"), nil, 0o600)))
+	for _, want := range []bool{true, false} {
+		if changed, err := s.Restore(t.Context(), io.Discard); changed != want || err != nil {
+			t.Errorf("changed is %t: %v", changed, err)
+		}
+	}
+	for _, name := range []string{"d/obsolete", "target"} {
+		data, err := os.ReadFile(in(name))
+		must(err)
+		if info, err := os.Stat(in(name)); err != nil || string(data) != "old" || info.Mode() != 0o600 {
+			t.Errorf("%s: %q, %v, %v", name, data, info, err)
+		}
+	}
+	if _, err := os.Readlink(in("link")); err != nil || exists(in("new")) {
+		t.Errorf("the link is gone, or the new file is not: %v", err)
 	}
 }
