@@ -68,13 +68,8 @@ credentials of other stores, see "twok service install agent --help".` + growExi
 }
 
 func pairJoinCommand() *cli.Command {
-	o := newGrowOptions(nil)
-	var invitation secretOptions
-	o.do = func(c *cli.Context) (grow.Result, error) {
-		o.AskInvitation = invitation.source(c, "invitation", "invitation", grow.IsWholeInvitation)
-		return grow.Join(c.Context, o.Options, setting.EtcdURLs(c.Args().First()))
-	}
-	o.own = slices.Concat(invitation.flags("invitation", `the invitation of "twok pair init"`),
+	o := newGrowOptions(grow.Join)
+	o.own = slices.Concat(o.invitation.flags("invitation", `the invitation of "twok pair init"`),
 		o.installSettings(), setting.Set{o.unitSetting()})
 	return newCommand(o, &cli.Command{
 		Name: "join", Usage: "add this machine as the second member", ArgsUsage: "URL",
@@ -172,17 +167,17 @@ func (o *certificateOptions) run(c *cli.Context) (err error) {
 
 type growOptions struct {
 	grow.Options
-	do          func(*cli.Context) (grow.Result, error)
+	do          func(context.Context, grow.Options) (grow.Result, error)
+	invitation  secretOptions
 	own         setting.Set
 	join        joinOptions
 	print, json bool
 }
 
 func newGrowOptions(do func(context.Context, grow.Options) (grow.Result, error)) *growOptions {
-	o := &growOptions{}
+	o := &growOptions{do: do}
 	o.Wait = 5 * time.Minute
 	o.Unit = "etcd.service"
-	o.do = func(c *cli.Context) (grow.Result, error) { return do(c.Context, o.Options) }
 	return o
 }
 
@@ -243,6 +238,8 @@ func (o *growOptions) run(c *cli.Context) error {
 	}
 	o.Unit = strings.TrimSuffix(o.Unit, ".service") + ".service"
 	o.Log = c.App.ErrWriter
+	o.URL = setting.EtcdURLs(c.Args().First())
+	o.AskInvitation = o.invitation.source(c, "invitation", "invitation", grow.IsWholeInvitation)
 	o.JoinToken = o.join.source(c)
 	o.AskToken = (&joinOptions{secretOptions{ask: true}}).source(c)
 	if o.print {
@@ -253,7 +250,7 @@ func (o *growOptions) run(c *cli.Context) error {
 			return ui.Confirm(ctx, c.App.Reader, c.App.ErrWriter, "yes", action)
 		}
 	}
-	result, err := o.do(c)
+	result, err := o.do(c.Context, o.Options)
 	lines := append([]string{result.State}, result.Next...)
 	switch {
 	case wasInterrupted(c.Context, err):

@@ -45,10 +45,6 @@ func (s Stage) relevant(all []check.Result) []check.Result {
 	})
 }
 
-// ExpectCure keeps Check from warning of what the caller is about to put right: the checks that
-// have one of these traits.
-func (p *Prepared) ExpectCure(of preflight.Trait) { p.in.cured = of }
-
 // lasting leaves out the results that are about to change, because the pair grows or moves.
 func (in *installation) lasting(all []check.Result) []check.Result {
 	return slices.DeleteFunc(slices.Clone(all), func(r check.Result) bool {

@@ -110,7 +110,7 @@ func (svc Service) Install(ctx context.Context, o Options) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	if err := p.Check(ctx); err != nil {
+	if err := p.Check(ctx, 0); err != nil {
 		return Result{}, err
 	}
 	return p.Apply(ctx)
@@ -135,9 +135,11 @@ func (p *Prepared) Setting(flag string) string { return p.in.get(flag) }
 // Print shows what Apply would write and run.
 func (p *Prepared) Print(out io.Writer) error { return p.in.Print(out) }
 
-// Check runs the command's own check as the service's user, whom it creates if need be.
-func (p *Prepared) Check(ctx context.Context) error {
+// Check runs the command's own check as the service's user, whom it creates if need be. It does not
+// warn of what the caller is about to put right: the checks that have one of the cured traits.
+func (p *Prepared) Check(ctx context.Context, cured preflight.Trait) error {
 	in := p.in
+	in.cured = cured
 	if err := in.checkNoOtherAgent(ctx); err != nil {
 		return err
 	}

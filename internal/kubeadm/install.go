@@ -113,7 +113,7 @@ func (in *installer) serviceStep(ctx context.Context, svc install.Service, what 
 		what:  fmt.Sprintf("run %s, %s", svc.UnitName(), what),
 		print: prepared.Print,
 		check: func(ctx context.Context) error {
-			err := prepared.Check(ctx)
+			err := prepared.Check(ctx, 0)
 			if err == nil || ui.CodeOf(err) != ui.ExitError || ctx.Err() != nil {
 				return err
 			}

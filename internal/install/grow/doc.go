@@ -1,7 +1,7 @@
 // Package grow is `twok pair`: it grows one etcd member to a protected pair, and back.
 //
-//	result, err := grow.Init(ctx, options)     // on the machine that has etcd
-//	result, err = grow.Join(ctx, options, url) // on the new machine
+//	result, err := grow.Init(ctx, options) // on the machine that has etcd
+//	result, err = grow.Join(ctx, options)  // on the new machine
 //
 // [Init] makes the member reachable, and installs its agent. [Join] takes etcd's settings from that
 // agent's report, and starts a learner. [Leave] and [Remove] lead back to one member.

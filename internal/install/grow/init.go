@@ -66,16 +66,15 @@ func Init(ctx context.Context, o Options) (Result, error) {
 			"on each of two, run `twok service install agent --join`; with more, see docs/leader.md")
 	}
 	f.member = c.voters[0]
-	f.Stage = install.Single
 	f.hasPasswords = c.hasPasswords
 	if c.wasPair && install.Agent().IsInstalled() {
 		return f.invite(ctx)
 	}
+	agent := f.agentOptions(ctx, install.Single, nil, "")
 	// All clusters that began with etcd's default peer URL have the same IDs, so nothing but the name
 	// would keep two of them from using one record.
-	f.RecordSuffix = "." + arbiter.NewID()[:8]
-	f.chooseToken(ctx, "")
-	return f.prepare(ctx)
+	agent.RecordSuffix = "." + arbiter.NewID()[:8]
+	return f.prepare(ctx, agent)
 }
 
 // invite does not touch the etcd of a survivor, which has the only copy.
@@ -127,8 +126,8 @@ func (r *run) findRunning(ctx context.Context) (etcdprocess.Local, error) {
 var errInPod = ui.Hint(errors.New("this etcd runs in a pod, so its platform changes its members"),
 	"with kubeadm, follow docs/tasks/grow-kubeadm.md")
 
-func (f *first) prepare(ctx context.Context) (Result, error) {
-	agent, err := install.Agent().Prepare(ctx, f.Options.Options)
+func (f *first) prepare(ctx context.Context, o install.Options) (Result, error) {
+	agent, err := install.Agent().Prepare(ctx, o)
 	if err != nil {
 		return Result{}, err
 	}
@@ -139,8 +138,7 @@ func (f *first) prepare(ctx context.Context) (Result, error) {
 		f.showPlan(ctx)
 		return Result{}, agent.Print(f.Print)
 	}
-	agent.ExpectCure(curedByInit(f.edit != nil, f.restarts))
-	if err := agent.Check(ctx); err != nil {
+	if err := agent.Check(ctx, curedByInit(f.edit != nil, f.restarts)); err != nil {
 		return Result{}, err
 	}
 	f.showPlan(ctx)

@@ -112,8 +112,9 @@ func (s *second) stage(path *string, name string, data []byte) error {
 	return os.WriteFile(*path, data, 0o600)
 }
 
-// takeSecrets prefers the invitation's to those that this machine has from an earlier run.
-func (s *second) takeSecrets(ctx context.Context) (err error) {
+// takeSecrets prefers the invitation's to those that this machine has from an earlier run. It adds
+// the agent's files to values.
+func (s *second) takeSecrets(ctx context.Context, values map[string]string) (err error) {
 	if s.authorities, err = installedAuthorities(); err != nil || s.invitation == nil {
 		return err
 	}
@@ -127,7 +128,7 @@ func (s *second) takeSecrets(ctx context.Context) (err error) {
 		if data := shared.Files[flag]; data != nil && !(hasLogin && strings.HasPrefix(flag, "arbiter")) {
 			var path string
 			err = errors.Join(err, s.stage(&path, flag, data))
-			s.Values[flag] = path
+			values[flag] = path
 		}
 	}
 	return err

@@ -42,8 +42,8 @@ type second struct {
 	authorities authorities
 }
 
-// Join makes this machine the second member of the cluster at a client URL.
-func Join(ctx context.Context, o Options, url string) (_ Result, err error) {
+// Join makes this machine the second member of the cluster at o.URL.
+func Join(ctx context.Context, o Options) (_ Result, err error) {
 	r, err := newRun(o)
 	if err != nil {
 		return Result{}, err
@@ -59,7 +59,7 @@ func Join(ctx context.Context, o Options, url string) (_ Result, err error) {
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(systemd.StagingDir)) }()
 	access := s.accessTo(s.etcd)
-	access.Client.URL = url
+	access.Client.URL = o.URL
 	if err := s.readInvitation(ctx, &access); err != nil {
 		return Result{}, err
 	}
@@ -212,24 +212,23 @@ func (s *second) joinAlone(ctx context.Context) error {
 		return nil
 	}
 	offered := s.report.Offer.Arbiter
-	s.Stage = install.Joining
-	s.Values = map[string]string{"data-dir": s.etcd.DataDir}
-	if err := s.takeSecrets(ctx); err != nil {
+	values := map[string]string{"data-dir": s.etcd.DataDir}
+	if err := s.takeSecrets(ctx, values); err != nil {
 		return err
 	}
-	s.chooseToken(ctx, offered)
 	// The settings of a removed agent may be left from another pair.
 	if !install.Agent().IsInstalled() || s.setting("arbiter") == "" {
-		s.Values["arbiter"] = offered
+		values["arbiter"] = offered
 	}
-	return install.WithArbiter(ctx, s.Options.Options, func(register arbiter.Register) error {
+	agent := s.agentOptions(ctx, install.Joining, values, offered)
+	return install.WithArbiter(ctx, agent, func(register arbiter.Register) error {
 		if _, _, err := s.cluster.readRecord(ctx, register); err != nil {
 			return err
 		}
 		if err := s.becomeLearner(ctx); err != nil || s.Print != nil {
 			return err
 		}
-		err := s.becomeVoter(ctx, register)
+		err := s.becomeVoter(ctx, agent, register)
 		if err != nil && ctx.Err() == nil { // the installer's own texts are for a member of a pair
 			return ui.Hint(errors.New(err.Error()), "correct that, and run the same command again; "+
 				"as long as this member is a learner, the first one does not need it")
@@ -262,18 +261,19 @@ func (s *second) readOffer(ctx context.Context) error {
 }
 
 // becomeVoter installs the agent last, because that promotes the learner.
-func (s *second) becomeVoter(ctx context.Context, register arbiter.Register) error {
+func (s *second) becomeVoter(ctx context.Context, o install.Options, register arbiter.Register,
+) error {
 	if err := s.useOwnCertificate(ctx); err != nil {
 		return err
 	}
 	if err := s.awaitCopy(ctx); err != nil {
 		return err
 	}
-	agent, err := install.Agent().Prepare(ctx, s.Options.Options)
+	agent, err := install.Agent().Prepare(ctx, o)
 	if err != nil {
 		return err
 	}
-	if err := agent.Check(ctx); err != nil {
+	if err := agent.Check(ctx, 0); err != nil {
 		return err
 	}
 	err = s.await(ctx, 2*reportTime, "the first member's agent to be ready for this learner",

@@ -23,6 +23,7 @@ const page = "docs/tasks/grow.md"
 // Options are those of the agent's installation, and more.
 type Options struct {
 	install.Options
+	URL      string // the first member's, for Join
 	Address  string // by which the other member reaches this machine; empty: it is worked out
 	Unit     string // etcd's, if that does not run
 	Insecure bool   // a port may be opened that does not authenticate its clients
@@ -48,8 +49,8 @@ type Result struct {
 
 // run is what all commands have.
 type run struct {
-	Options
-	stored *systemd.Settings // of the agent
+	Options                   // as given; what a command works out for the agent is passed on as an argument
+	stored  *systemd.Settings // of the agent
 }
 
 func newRun(o Options) (*run, error) {
@@ -66,7 +67,7 @@ func (r *run) setting(name string) string {
 	if r.isGiven(name) {
 		return r.Settings.Named(name).Text()
 	}
-	return cmp.Or(r.Values[name], r.stored.Get(install.Agent().Variable(name)))
+	return r.stored.Get(install.Agent().Variable(name))
 }
 
 func (r *run) isGiven(name string) bool {
@@ -83,18 +84,24 @@ func (r *run) access() etcdsettings.Access {
 		Account: etcdsettings.Account{User: r.setting("user"), PasswordFile: r.setting("password-file")}}
 }
 
-// chooseToken has the join token asked for once at most. offered is the first member's arbiter.
-func (r *run) chooseToken(ctx context.Context, offered string) {
+// agentOptions adds what a command has worked out. Their join token is asked for once at most.
+// offered is the first member's arbiter.
+func (r *run) agentOptions(ctx context.Context, stage install.Stage, values map[string]string,
+	offered string) install.Options {
+	o := r.Options.Options
+	o.Stage = stage
+	o.Values = values
 	hasOwn := cmp.Or(r.setting("arbiter"), r.setting("arbiter-token-file"), r.setting("arbiter-user"),
-		r.setting("arbiter-cert-file")) != ""
+		r.setting("arbiter-cert-file"), values["arbiter-token-file"]) != ""
 	ask := r.JoinToken
 	if ask == nil && !hasOwn && (offered == "" || strings.HasPrefix(offered, "https://")) {
 		ask = r.AskToken
 	}
 	if ask != nil {
 		once := sync.OnceValues(func() (string, error) { return ask(ctx) })
-		r.JoinToken = func(context.Context) (string, error) { return once() }
+		o.JoinToken = func(context.Context) (string, error) { return once() }
 	}
+	return o
 }
 
 // confirm does not take a script's silence for a yes.
