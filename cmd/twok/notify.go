@@ -56,7 +56,7 @@ func (o *notifyTestOptions) settings() setting.Set {
 		configDirSetting(&o.configDir),
 		o.settingsFileSetting(),
 		setting.Bool(&o.json, "json", "print one JSON object {text, event, severity, time, host, "+
-			"responses}"),
+			"responses}, plus error if one failed"),
 	}
 }
 
@@ -94,16 +94,18 @@ func (o *notifyTestOptions) run(c *cli.Context) (err error) {
 		response, tryErr := o.try(c, hook, m)
 		responses, err = append(responses, response), errors.Join(err, tryErr)
 	}
-	if err != nil {
-		return ui.Hint(err, "see "+notify.Page+"#what-can-go-wrong")
-	}
 	if o.json {
-		return ui.PrintJSON(c.App.Writer, struct {
+		result := struct {
 			notify.Message
 			Responses []string `json:"responses"`
-		}{m, responses})
+			Error     string   `json:"error,omitempty"`
+		}{Message: m, Responses: responses}
+		if err != nil {
+			result.Error = err.Error()
+		}
+		err = errors.Join(err, ui.PrintJSON(c.App.Writer, result))
 	}
-	return nil
+	return ui.Hint(err, "see "+notify.Page+"#what-can-go-wrong")
 }
 
 func (o *notifyTestOptions) try(c *cli.Context, hook install.NamedHook, m notify.Message,

@@ -40,6 +40,14 @@ func TestNotifyKeepsTheURLSecret(t *testing.T) {
 	}
 }
 
+func TestNotifyPrintsAFailureAsJSON(t *testing.T) {
+	files := map[string]string{"wrong": lab.NewWebhook(t, nil).URL + "x"}
+	out, code := program(t, files, nil, "notify", "test", "--notify-url-file", "wrong", "--json")
+	if code != 1 || !strings.Contains(out, `"error": "the webhook of wrong: `) || strings.Contains(out, lab.WebhookSecret) {
+		t.Errorf("exit %d:\n%s", code, out)
+	}
+}
+
 // The test's proxy leads to the test's server, whatever host it is asked for.
 func TestNotifyTakesTheInstalledProxy(t *testing.T) {
 	hook := &lab.Webhook{}

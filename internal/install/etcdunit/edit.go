@@ -22,6 +22,7 @@ type Change struct {
 	Flag  string `json:"flag"`
 	Value string `json:"value"`
 	File  string `json:"file"` // where it is written; Unit.Edit sets it
+	Name  string `json:"-"`    // by which that file has it; likewise
 }
 
 // Edit is the new text of some of a unit's files.
@@ -60,6 +61,10 @@ func (u *Unit) Edit(changes []Change) (*Edit, error) {
 			return nil, fmt.Errorf("--%s is set in %s, which an upgrade would overwrite", c.Flag, path)
 		}
 		c.File = path
+		c.Name = c.Flag
+		if u.Given.File == "" && !u.Given.IsFlag(c.Flag) {
+			c.Name = etcdprocess.Variable(c.Flag)
+		}
 		e.Changes = append(e.Changes, c)
 		e.put(path, text)
 	}

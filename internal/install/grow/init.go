@@ -74,6 +74,9 @@ func Init(ctx context.Context, o Options) (Result, error) {
 	// All clusters that began with etcd's default peer URL have the same IDs, so nothing but the name
 	// would keep two of them from using one record.
 	agent.RecordSuffix = "." + arbiter.NewID()[:8]
+	if f.Print != nil {
+		agent.RecordSuffix = ".RANDOM" // the real run draws its own
+	}
 	return f.prepare(ctx, agent)
 }
 

@@ -49,7 +49,7 @@ type Result struct {
 
 // run is what all commands have.
 type run struct {
-	Options                   // as given; what a command works out for the agent is passed on as an argument
+	Options                   // as given; what a command works out goes into agentOptions
 	stored  *systemd.Settings // of the agent
 }
 
@@ -125,7 +125,7 @@ func (r *run) showChanges(changes []etcdunit.Change) {
 			r.show("Set in " + c.File + ":")
 		}
 		file = c.File
-		r.show("  " + c.Flag + ": " + cmp.Or(c.Value, "(removed)"))
+		r.show("  " + c.Name + ": " + cmp.Or(c.Value, "(removed)"))
 	}
 }
 

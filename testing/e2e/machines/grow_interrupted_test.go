@@ -49,7 +49,7 @@ func TestGrowInterrupted(t *testing.T) {
 		w.says(w.a, "twok pair init", 1, "Issue certificates for the peer port and the client port", "this would restart etcd")
 		w.says(w.a, "twok pair init --insecure", 1, "this would restart etcd")
 		w.says(w.a, initAnyway+" --address b.example", 1, "not an address of this machine")
-		w.says(w.a, initAnyway+" --print", 0, "Set in /etc/default/etcd", "twok-agent.service")
+		w.says(w.a, initAnyway+" --print", 0, "Set in /etc/default/etcd", "my-pair.RANDOM", "twok-agent.service")
 	})
 	for _, text := range []string{"wrote /etc/default/etcd", "wrote /etc/twok/",
 		"systemctl enable"} {
@@ -89,7 +89,7 @@ func TestGrowInterrupted(t *testing.T) {
 
 func (w *world) refusals(join string) {
 	w.unchanged(w.b, func() {
-		w.says(w.b, join+" --print", 0, "set its empty database aside", "initial-cluster-state")
+		w.says(w.b, join+" --print", 0, "set its empty database aside", "ETCD_INITIAL_CLUSTER_STATE")
 		w.says(w.b, "head -c 100 | "+join, 2, "damaged or incomplete")
 		w.a.Run("systemctl stop twok-agent")
 		w.says(w.b, join+" --wait 2s", 1, "has no agent")
@@ -214,7 +214,7 @@ func TestGrowWarningsAfterTheUsersOwnChanges(t *testing.T) {
 	}
 	w.b.Run("systemctl restart etcd")
 	for _, m := range w.members() {
-		out := m.Says(lab.Pasting(w.token, initAnyway), 0, "initial-cluster-state: existing")
+		out := m.Says(lab.Pasting(w.token, initAnyway), 0, "ETCD_INITIAL_CLUSTER_STATE: existing")
 		if strings.Contains(out, "WARNING") || strings.Contains(out, "Restart") != (m == w.a) {
 			t.Errorf("on %s, no warning stays true, and only a needs a restart:\n%s", m.Name, out)
 		}
