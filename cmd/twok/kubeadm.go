@@ -56,7 +56,9 @@ func kubeadmInstallCommand() *cli.Command {
 	o.Leader = setting.Set{o.Agent.Named("weight")} // it means the same for both
 	o.Watcher = watcherSettings(new(watch.Defaults()))
 	for _, s := range o.Watcher {
-		s.Removable()
+		if s.Name != "prefer-pods" { // an empty selector means none, and not the default
+			s.Removable()
+		}
 	}
 	o.Watcher.Named("mode").Typed()                              // TWOK_MODE is the agent's
 	o.Watcher = append(o.Watcher, o.Agent.Named(notify.URLFlag)) // one flag for both

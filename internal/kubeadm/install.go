@@ -511,7 +511,7 @@ func (in *installer) takeLossSettings(context.Context) error {
 // followsGivenPods is false for the default selector, which must not shorten the delay of --weight.
 func (in *installer) followsGivenPods() bool {
 	if given := in.InstallOptions.Watcher.Named("prefer-pods"); given != nil && given.IsSet() {
-		return in.PreferPods != "" && in.PreferPods != facts.PreferNoPods
+		return in.PreferPods != facts.PreferNoPods
 	}
 	return !slices.Contains([]string{"", facts.DefaultPreferPods, facts.PreferNoPods}, in.PreferPods)
 }

@@ -175,7 +175,11 @@ func (c *controller) round(ctx context.Context) error {
 	if c.isQuick() {
 		interval = quickRefresh
 	}
-	c.catalog.refresh(ctx, c, c.plan.wantsCatalog, interval)
+	if len(v.standIns) > 0 { // in each round, because their owners may end them at any time
+		c.catalog.refresh(ctx, c, c.plan.wantsCatalog, quickRefresh)
+	} else {
+		c.catalog.refresh(ctx, c, c.plan.wantsCatalog, interval)
+	}
 	c.etcd.refresh(ctx, c, c.plan.wantsCatalog, interval)
 	c.census.refresh(ctx, c, c.plan.wantsCensus, interval)
 	c.leftOver.refresh(ctx, c, true, sweepInterval)

@@ -9,6 +9,7 @@ import (
 
 	"twok/internal/clock"
 	"twok/internal/kube"
+	"twok/internal/release"
 )
 
 const (
@@ -85,7 +86,7 @@ func keepHeartbeat(ctx context.Context, cfg Config, bootID string, log *errorLog
 	defer api.Close()
 	own := heartbeat{Boot: bootID, Fences: cfg.FenceCommand != "",
 		PowersOn: cfg.PowerOnCommand != "", Mode: cfg.Mode, StandIns: true,
-		MayBeDown: cfg.MayBeDown}
+		MayBeDown: cfg.MayBeDown, Version: release.Version}
 	var test selfTest
 	query := fromCache
 	if len(cfg.Ways) > 1 { // no proxy sees to it that the cache of the own apiserver is current

@@ -42,6 +42,7 @@ type heartbeat struct {
 	PowersOn bool        `json:"powers_on,omitempty"` // and a power-on command
 	Mode     daemon.Mode `json:"mode,omitempty"`
 	StandIns bool        `json:"stand_ins,omitempty"` // always true, which 0.5.0 expects
+	Version  string      `json:"version,omitempty"`   // of twok
 	// MayBeDown says that the watcher's silence shows no stall. It then names in Hangs the challenge,
 	// by its Renewed, for which the disk or the runtime has not responded.
 	MayBeDown bool   `json:"may_be_down,omitempty"`
@@ -164,6 +165,7 @@ type State struct {
 	// Of that watcher.
 	Mode             daemon.Mode
 	Fences, PowersOn bool
+	Version          string
 
 	Lost         bool
 	Stalled      bool // it is lost although it is reached
@@ -185,5 +187,6 @@ func StateOf(n *corev1.Node) State {
 		PowersOn: h.PowersOn, Lost: hasLoss && !l.Back && l.asksFor(h), Fence: l.Fence,
 		FencedBy: l.By, MayGoOff: l.mayTakeEffect(), FalseProof: falseProof, Stalled: l.Stalled,
 		FenceFails:   !l.Proved && (l.Fence.IsUnproved() || l.Fence == Fencing && l.Attempts > 1),
-		PowerOnFails: l.Fence == PoweringOn && l.PowerOnFailures > 0, OwnTaint: hasOwnTaint(n)}
+		PowerOnFails: l.Fence == PoweringOn && l.PowerOnFailures > 0, OwnTaint: hasOwnTaint(n),
+		Version: h.Version}
 }

@@ -15,6 +15,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"twok/internal/clock"
 	"twok/internal/kube"
 	"twok/internal/notify"
 	"twok/internal/ui"
@@ -115,17 +116,33 @@ func (r *reporter) writeEvents(ctx context.Context, api *ways) {
 			api.Close()
 			return
 		case event := <-r.events:
-			var err error
-			for range api.all {
-				api.Timeout = kube.AdmissionTimeout
-				if err = kube.Send(ctx, api.Client, http.MethodPost, eventsPath, event); err == nil {
-					break
-				}
-				api.change()
-			}
-			r.note("creating an Event", err)
+			r.writeEvent(ctx, api, event)
 		}
 	}
+}
+
+// writeEvent keeps trying, because the API is often away just when there is something to tell.
+func (r *reporter) writeEvent(ctx context.Context, api *ways, event *corev1.Event) {
+	for {
+		api.Timeout = kube.AdmissionTimeout
+		err := kube.Send(ctx, api.Client, http.MethodPost, eventsPath, event)
+		if kube.StatusCode(err) == http.StatusConflict { // an earlier attempt has arrived
+			err = nil
+		}
+		r.note("creating an Event", err)
+		pause, _ := kube.Throttled(err)
+		if IsFinal(err) || !clock.Sleep(ctx, max(pause, time.Second)) {
+			return
+		}
+		api.change()
+	}
+}
+
+// IsFinal says whether another attempt to write an Event would end as this one did.
+func IsFinal(err error) bool {
+	code := kube.StatusCode(err)
+	passes := code == http.StatusUnauthorized || code == http.StatusTooManyRequests
+	return err == nil || code/100 == 4 && !passes
 }
 
 func newEvent(from string, node *corev1.Node, reason, text string) *corev1.Event {

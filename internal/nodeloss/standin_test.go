@@ -79,6 +79,9 @@ func TestWhenAStandInGoes(t *testing.T) {
 		"the namespace says never": {func(w *world) {
 			w.catalog.Namespaces[""].Labels[placement.PolicyLabel] = "never"
 		}, 0, 2},
+		"the namespace loses its label": {func(w *world) {
+			delete(w.catalog.Namespaces[""].Labels, placement.PolicyLabel)
+		}, 0, 2},
 		"the old pod says never": {func(w *world) {
 			w.editPod(w.pod("web")).Labels[placement.PolicyLabel] = "never"
 		}, 0, 2},
@@ -99,6 +102,20 @@ func TestWhenAStandInGoes(t *testing.T) {
 				t.Errorf("%v", w.trace)
 			}
 		})
+	}
+}
+
+func TestNeverInATemplateFencesNoNode(t *testing.T) {
+	w := started("a b")
+	w.undeploy("stateful", "recreate", "operated", "pinned", "fragile", "local", "bare", "hostpath")
+	w.catalog.Namespaces[""].Labels[placement.PolicyLabel] = string(placement.Immediate)
+	w.cut(w.machine("a"))
+	if w.run(40 * time.Second); w.standIn() == nil || w.count(startFence) > 0 {
+		t.Fatalf("a stand-in should be all that happens: %v", w.trace)
+	}
+	w.catalog.Workloads["dweb"] = placement.Workload{Policy: placement.Never}
+	if w.run(2 * time.Minute); w.standIn() != nil || w.count(startFence, deletePod) > 0 {
+		t.Errorf("%v", w.trace)
 	}
 }
 

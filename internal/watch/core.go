@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"net/http"
 	"net/netip"
 	"os"
 	"slices"
@@ -185,9 +184,7 @@ func (c *Core) WriteEvents(ctx context.Context, api *kube.Client, own *corev1.No
 			c.unwritten = new(<-c.acts)
 		}
 		err := nodeloss.WriteEvent(ctx, api, own, eventReasons[c.unwritten.name], c.unwritten.text)
-		code := kube.StatusCode(err)
-		passes := code == http.StatusUnauthorized || code == http.StatusTooManyRequests
-		if err == nil || code/100 == 4 && !passes { // a refusal would be repeated
+		if nodeloss.IsFinal(err) {
 			c.unwritten = nil
 		}
 		if err != nil {

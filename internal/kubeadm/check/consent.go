@@ -22,12 +22,13 @@ func unlabelledOf(f *facts.Facts) []workload {
 		backends = append(backends, backendsOf(s, w)...)
 	}
 	databases := databasesOf(s)
+	ahead := forecastOf(f)
 	var webhooks, others []workload
 	for _, w := range workloadsOf(s) {
 		pod := w.pods[0]
 		operates := func(database workload) bool { return s.Catalog.Operates(pod, database.pods[0]) }
-		switch {
-		case !s.Catalog.TreatmentOf(pod).LacksLabel, weakPoint(w.pods, f.Cluster.Objects) == "":
+		switch t := s.Catalog.TreatmentOf(pod); {
+		case !t.LacksLabel, weakPoint(w.pods, f.Cluster.Objects) == "", ahead.whyStays(pod) != t.Why:
 		case slices.ContainsFunc(databases, operates):
 		case slices.Contains(backends, pod):
 			webhooks = append(webhooks, w)

@@ -122,13 +122,14 @@ func (f forecast) missingDeclarations() []string {
 
 const ofWorker = "it is on a worker, and moves early only if a control-plane node is lost too"
 
-// whyStays says why a pod would wait for Kubernetes, or nothing.
+// whyStays says why a pod would wait for Kubernetes, or nothing. A missing label comes last,
+// because it is worth adding only if nothing else is in the way.
 func (f forecast) whyStays(p *corev1.Pod) string {
 	t := f.Survey.Catalog.TreatmentOf(p)
 	nowhere := f.whyNowhereElse(p)
 	rejected := f.Survey.Rejected[kube.NameOf(p)]
 	switch node := f.nodeOf(p); {
-	case t.Way == placement.Stays:
+	case t.Way == placement.Stays && !t.LacksLabel:
 		return t.Why
 	case nowhere != "":
 		return nowhere
@@ -140,12 +141,12 @@ func (f forecast) whyStays(p *corev1.Pod) string {
 		return "no other watcher is in enforce mode"
 	case !kube.IsControlPlane(node) && t.Way == placement.Replaced:
 		return ofWorker
-	case t.Way == placement.Replaced && f.Loss.EvictAfter == nodeloss.Never && !t.Immediate:
+	case t.Way != placement.Moves && f.Loss.EvictAfter == nodeloss.Never && !t.Immediate:
 		return "--evict-after is never"
 	case rejected != nil:
 		return "its stand-in has not passed a dry run: " + rejected.Error()
-	case t.Way == placement.Replaced:
-		return ""
+	case t.Way != placement.Moves:
+		return t.Why
 	case !f.callsForFence(p):
 		return t.Why
 	case !f.survivorsOf(node.Name, fences):

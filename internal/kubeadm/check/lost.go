@@ -11,6 +11,7 @@ import (
 	"twok/internal/kubeadm/facts"
 	"twok/internal/nodeloss"
 	"twok/internal/nodeloss/placement"
+	"twok/internal/release"
 	"twok/internal/ui"
 )
 
@@ -141,6 +142,8 @@ func evaluateLostNodes(f *facts.Facts) check.Result {
 		}
 	}
 	idle := controlPlaneWithout(f, enforces)
+	otherRelease := controlPlaneWithout(f,
+		func(s nodeloss.State) bool { return !s.Watched || s.Version == release.Version })
 	switch {
 	case !f.Watcher.IsPresent() && !f.IsRemote:
 		return unknown("this node has no watcher", "")
@@ -161,6 +164,10 @@ func evaluateLostNodes(f *facts.Facts) check.Result {
 	case len(idle) > 0:
 		return warned("the watcher's mode leaves a lost node to Kubernetes, on "+facts.ListNames(idle),
 			setWatchers(f, "--mode enforce", idle))
+	case len(otherRelease) > 0:
+		return warned("the watcher is of another release than this command, and may start pods and "+
+			"fence nodes by other rules than these checks show, on "+facts.ListNames(otherRelease),
+			"finish the upgrade before you rely on a label: docs/tasks/upgrade-twok.md")
 	}
 	says := findings{"no node is lost"}
 	says.add("exempt by the label "+placement.PolicyLabel, exempt)

@@ -1,6 +1,7 @@
 package facts
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -18,13 +19,13 @@ const (
 	PreferNoPods = "none"
 )
 
-// ParseSelector returns a label selector in its usual form.
+// ParseSelector returns a label selector in its usual form. An empty one selects nothing.
 func ParseSelector(text string) (string, error) {
 	selector, err := labels.Parse(text)
 	if err != nil {
 		return "", fmt.Errorf("use a label selector such as role=primary: %w", err)
 	}
-	return selector.String(), nil
+	return cmp.Or(selector.String(), PreferNoPods), nil
 }
 
 // Selected returns the pods that serve and match a selector.

@@ -115,7 +115,13 @@ func placeAsStandIn(spec *corev1.PodSpec, avoids []string) {
 	}
 }
 
-var imageTag = regexp.MustCompile(`:[^:/]*$`)
+// optionalInImage is what does not tell repositories apart: Docker Hub's names, and the tag.
+var optionalInImage = regexp.MustCompile(`^((index\.|registry-1\.)?docker\.io/)|:[^:/]*$`)
+
+// isFrom says whether an image is of the repository that a runtime has reported.
+func isFrom(image, repository string) bool {
+	return strings.HasSuffix("/"+repository, "/"+optionalInImage.ReplaceAllString(image, ""))
+}
 
 // PinImages gives a stand-in the images that the old pod ran, because a tag may have moved. An
 // image that was loaded into the node by hand has no digest that another node could pull, and the
@@ -128,12 +134,16 @@ func PinImages(standIn, old *corev1.Pod) {
 	for _, s := range slices.Concat(old.Status.InitContainerStatuses, old.Status.ContainerStatuses) {
 		ran[s.Name] = s.ImageID
 	}
+	admitted := map[string]string{} // a webhook may have named a mirror, which has the same digests
+	for _, c := range containersOf(old) {
+		admitted[c.Name] = c.Image
+	}
 	for _, all := range [][]corev1.Container{standIn.Spec.InitContainers, standIn.Spec.Containers} {
 		for i, c := range all {
 			repository, digest, isPulled := strings.Cut(ran[c.Name], "@")
-			name := imageTag.ReplaceAllString(c.Image, "")
 			mayPull := c.ImagePullPolicy != corev1.PullNever
-			if isPulled && mayPull && strings.HasSuffix("/"+repository, "/"+name) {
+			isSame := isFrom(c.Image, repository) || isFrom(admitted[c.Name], repository)
+			if isPulled && mayPull && isSame && !strings.Contains(c.Image, "@") {
 				all[i].Image += "@" + digest
 			}
 		}

@@ -53,12 +53,18 @@ func TestStandInRunsTheImageOfTheOldPod(t *testing.T) {
 		{"web:2@sha256:2", "docker.io/library/web@sha256:1", "web:2@sha256:2"},
 		{"web:2", "docker.io/library/import-2027-01-01@sha256:1", "web:2"},
 		{"a.example/web:2", "b.example/web@sha256:1", "a.example/web:2"},
+		{"docker.io/nginx:1", "docker.io/library/nginx@sha256:1", "docker.io/nginx:1@sha256:1"},
+		{"index.docker.io/a/b:1", "docker.io/a/b@sha256:1", "index.docker.io/a/b:1@sha256:1"},
+		{"web:2", "mirror.example/app@sha256:1", "web:2@sha256:1"},
+		{"web@sha256:2", "mirror.example/app@sha256:1", "web@sha256:2"},
 		{"web:2", "sha256:1", "web:2"},
 		{"web:2", "", "web:2"},
 	} {
 		old := &corev1.Pod{Status: corev1.PodStatus{
 			InitContainerStatuses: []corev1.ContainerStatus{{Name: "first", ImageID: c.ran}},
 			ContainerStatuses:     []corev1.ContainerStatus{{Name: "main", ImageID: c.ran}}}}
+		old.Spec.InitContainers = []corev1.Container{{Name: "first", Image: "mirror.example/app:2"}}
+		old.Spec.Containers = []corev1.Container{{Name: "main", Image: "mirror.example/app:2"}}
 		p := &corev1.Pod{Spec: corev1.PodSpec{
 			InitContainers: []corev1.Container{{Name: "first", Image: c.image}},
 			Containers:     []corev1.Container{{Name: "main", Image: c.image}}}}

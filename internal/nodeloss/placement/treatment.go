@@ -129,10 +129,23 @@ func (c *Catalog) PolicyOf(p *corev1.Pod) Policy {
 	return Policy(cmp.Or(p.Labels[PolicyLabel], namespace.Labels[PolicyLabel]))
 }
 
-// RefusesStandIn says whether a pod of a ReplicaSet, or its stand-in, has been told to have none.
-// A change of the Deployment's template counts at once, because its rollout may never end.
-func (c *Catalog) RefusesStandIn(p *corev1.Pod, set types.UID) bool {
-	return c.PolicyOf(p).refuses() || c.Workloads[c.Workloads[set].Owner.UID].Policy.refuses()
+// policyIn is PolicyOf for a pod of this Deployment. A refusal in its template counts at once,
+// because the rollout may never end.
+func (c *Catalog) policyIn(p *corev1.Pod, deployment Workload) Policy {
+	if deployment.Policy.refuses() {
+		return deployment.Policy
+	}
+	return c.PolicyOf(p)
+}
+
+// asksForStandIn is the consent without which no pod gets one, or keeps it.
+func (p Policy) asksForStandIn(pod *corev1.Pod) bool {
+	return !p.refuses() && (p != Default || IsClusterDNS(pod))
+}
+
+// AsksForStandIn says whether a pod of a ReplicaSet, or its stand-in, still has that consent.
+func (c *Catalog) AsksForStandIn(p *corev1.Pod, set types.UID) bool {
+	return c.policyIn(p, c.Workloads[c.Workloads[set].Owner.UID]).asksForStandIn(p)
 }
 
 // IsClusterDNS finds CoreDNS, the one workload of which twok knows that it may run twice.
@@ -147,7 +160,7 @@ func (c *Catalog) TreatmentOf(p *corev1.Pod) Treatment {
 	}
 	l := c.lineageOf(p)
 	t := Treatment{OfNode: kube.IsStatic(p) || l.is("DaemonSet")}
-	policy := c.PolicyOf(p)
+	policy := c.policyIn(p, l.deployment)
 	switch {
 	case policy.refuses():
 		t.Why = "it has the label " + PolicyLabel + "=" + string(policy)
@@ -170,7 +183,7 @@ func (c *Catalog) TreatmentOf(p *corev1.Pod) Treatment {
 	once := whyOnlyOnce(p, l)
 	t.Why = cmp.Or(stays, once, whyNotReplaced(p, l, t.Immediate))
 	switch {
-	case t.Why == "" && policy == Default && !IsClusterDNS(p):
+	case t.Why == "" && !policy.asksForStandIn(p):
 		// A fence for another pod does not move it either, because it may have data in an emptyDir.
 		t.LacksLabel = true
 		t.Why = "it does not have the label " + PolicyLabel + "=" + string(StandIn)
@@ -230,8 +243,6 @@ func whyOnlyOnce(p *corev1.Pod, l lineage) string {
 func whyNotReplaced(p *corev1.Pod, l lineage, immediate bool) string {
 	hasHash := p.Labels[appsv1.DefaultDeploymentUniqueLabelKey] != ""
 	switch {
-	case l.deployment.Policy.refuses():
-		return "its template has the label " + PolicyLabel + "=" + string(l.deployment.Policy)
 	case l.byOperator && !immediate:
 		return "an operator manages it"
 	case !l.is("ReplicaSet") || l.direct.Owner.Kind != "Deployment" || !hasHash:

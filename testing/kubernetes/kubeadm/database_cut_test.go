@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"time"
 
+	"twok/internal/kubeadm/facts"
 	"twok/testing/lab"
 )
 
@@ -33,7 +34,7 @@ func (c *databaseCluster) playShortCuts(selected *regexp.Regexp) {
 		{"watcher-off", "--mode off --prefer-pods none", 0},
 		{"no-preference", "--mode enforce --prefer-pods none", 0},
 		{"failover-delay", "--mode enforce --prefer-pods none", 60},
-		{"defaults", "--mode enforce --prefer-pods ''", 0},
+		{"defaults", "--mode enforce --prefer-pods " + facts.DefaultPreferPods, 0},
 	} {
 		name := "short-cut/" + s.name
 		if !selected.MatchString(c.Name() + "/" + name) {

@@ -13,6 +13,7 @@ import (
 	"twok/internal/kubeadm/facts"
 	"twok/internal/nodeloss"
 	"twok/internal/nodeloss/placement"
+	"twok/internal/release"
 )
 
 // Endpoint is the server that the cluster's kubeconfigs named before the proxy.
@@ -55,7 +56,7 @@ func WithNodes(f *facts.Facts, names string) {
 		n := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name,
 			Labels: map[string]string{kube.ZoneLabel: zone},
 			Annotations: map[string]string{facts.ReportAnnotation: "{}",
-				"twok/heartbeat": `{"mode":"enforce"}`}}}
+				"twok/heartbeat": `{"mode":"enforce","version":"` + release.Version + `"}`}}}
 		if name[0] != 'w' {
 			n.Labels[kube.ControlPlaneLabel] = ""
 		}
