@@ -221,6 +221,32 @@ func TestRecordLostBeforeTheFirstRead(t *testing.T) {
 	same(t, "the reason", s.RecordLost(), RecordAbsent)
 }
 
+// Rules: P3, P37.
+func TestRecordOfAnotherPair(t *testing.T) {
+	for name, c := range map[string]struct {
+		edit      func(s *State)
+		useless   Reason
+		forgotten bool
+	}{
+		"its own":           {func(*State) {}, None, false},
+		"no response":       {func(s *State) { s.RecStatus = Unavailable }, RecordUnavailable, false},
+		"none":              {func(s *State) { s.RecStatus = Absent }, RecordAbsent, true},
+		"another cluster's": {func(s *State) { s.Obs.Cluster++ }, RecordForeign, true},
+		"another ID":        {func(s *State) { s.Rec.ID = "other" }, RecordElsewhere, true},
+		"none, and no token": {func(s *State) {
+			s.RecStatus = Absent
+			s.Tok = Token{}
+		}, RecordAbsent, false},
+	} {
+		d := baseData()
+		s := State{View: View{RecStatus: Readable, Rec: baseRecord(), Tok: d.Token, TokenKnown: true,
+			Obs: Obs{Member: d.Member, Cluster: d.Cluster}}}
+		c.edit(&s)
+		same(t, name, s.RecordUseless(), c.useless)
+		same(t, name+", forgotten", s.IsForgotten(), c.forgotten)
+	}
+}
+
 // Rules: P3.
 func TestSingleMember(t *testing.T) {
 	for name, c := range map[string]struct {

@@ -57,6 +57,7 @@ func TestReloadOfAFencedMember(t *testing.T) {
 		if s.MayReload(c.reload) {
 			next, actions := s.Reloaded(c.reload)
 			got = next.Phase.String()
+			same(t, name+": the reason", next.Why, None)
 			if releases := len(actions) == 1 && actions[0].Kind == Release; releases != (got == "releasing") {
 				t.Errorf("%s: %s, with the actions %v", name, got, actions)
 			}

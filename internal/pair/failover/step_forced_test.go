@@ -54,6 +54,7 @@ func TestRestoredDataAreLockedAnew(t *testing.T) {
 	next, actions := replied(base, Rewrite, Event{Outcome: Done})
 	same(t, "the action", sole(t, actions), Action{Kind: Stop, For: ToRunOrder})
 	same(t, "the phase", next.Phase, Stopping)
+	same(t, "the section", next.Section, OrderedClaim)
 	same(t, "locked", next.Locked, false)
 	same(t, "the data", next.Data, Data{})
 
