@@ -293,6 +293,8 @@ shift; exec "$@"`, site, filepath.Join(s.dir, "account"),
 
 func (s *testCluster) startPublisher(site string, args ...string) {
 	s.t.Helper()
+	// The manifest listens on loopback, and status asks from outside the site.
+	args = append([]string{"--health-listen=:7382"}, args...)
 	var err error
 	s.publishers[site], err = s.Run(site, "endpoints", nil, s.podCommand(site, args...)...)
 	s.Must(err)
