@@ -73,6 +73,8 @@ func planAgent(ctx context.Context, in *installation) (err error) {
 	}
 	in.Unit.AllowPaths(writes...)
 	writes = append(writes, "-"+string(paircert.Installed)) // the agent renews them, if they exist
+	in.Optional = []string{paircert.Installed.CA(paircert.Peer),
+		paircert.Installed.CA(paircert.Client)}
 	in.Unit.Set("ReadWritePaths", systemd.Words(writes...))
 	err = in.setShippedDefaults()
 	in.sayDowntime()

@@ -7,6 +7,7 @@ import (
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/kubeadm/change"
 	"twok/internal/kubeadm/facts"
+	"twok/internal/ui"
 )
 
 // This file keeps the etcd of a pair from founding a cluster on an empty disk. A kubelet asks
@@ -18,7 +19,8 @@ func (in *installer) planJoinOnly(context.Context) error {
 	if etcd == nil || etcd.OnHost || in.Facts.Agent.InPod || !hasAgent {
 		return nil
 	}
-	if !change.ConfigNamesState(in.Cluster.KubeadmConfig) {
+	config := in.Cluster.KubeadmConfig
+	if config.Name != "" && !change.ConfigNamesState(config) && !etcd.HasStateVariable {
 		in.add(step{final: true, what: "add etcd's " + facts.JoinOnlyFlag +
 			" to kubeadm-config, for the next upgrade; nothing is restarted",
 			do: func(ctx context.Context) error {
@@ -31,13 +33,23 @@ func (in *installer) planJoinOnly(context.Context) error {
 	}
 	switch {
 	case etcd.Founds && in.RestartEtcd:
-		in.add(step{final: true, do: in.restartEtcd, what: "restart etcd with " + facts.JoinOnlyFlag +
-			"; writes wait until it is back, or until the other member has taken over"})
+		in.add(step{final: true, check: in.mayRestartEtcd, do: in.restartEtcd,
+			what: "restart etcd with " + facts.JoinOnlyFlag +
+				"; writes wait until it is back, or until the other member has taken over"})
 	case etcd.Founds:
 		in.say("etcd gets %s at this node's next boot, so that an empty disk founds no cluster. "+
 			"To set it now, pass --restart-etcd.", facts.JoinOnlyFlag)
 	}
 	return nil
+}
+
+// mayRestartEtcd spares a lone survivor, whose etcd starts again only while the arbiter responds.
+func (in *installer) mayRestartEtcd(context.Context) error {
+	if agent := in.Facts.Agent; agent.HasUnit && agent.Problem != "" && !in.IsSingle {
+		return ui.Hint(errors.New("etcd is not restarted while its agent is not armed: "+agent.Problem),
+			"wait until `twok kubeadm check` passes, or leave out --restart-etcd")
+	}
+	return change.TryJoinOnly(facts.EtcdManifest)
 }
 
 // restartEtcd returns when the member votes again, so that the other node can be next.

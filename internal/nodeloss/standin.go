@@ -157,7 +157,7 @@ func (r *round) whyNeedless(p *corev1.Pod, o placement.Origin) string {
 		return "the old pod serves again"
 	case set.steady+set.standIns >= r.catalog.Workloads[o.Set].Replicas:
 		return "its ReplicaSet has enough pods"
-	case !r.catalog.AsksForStandIn(cmp.Or(r.oldPod(o), p), o.Set):
+	case !r.catalog.AsksForStandIn(r.oldPod(o), p, o.Set):
 		return "the label " + placement.PolicyLabel + " no longer asks for it"
 	case !set.hasLostPod && r.at.Sub(r.next.backSince[o.Set]) >= patience:
 		return "the loss is over"

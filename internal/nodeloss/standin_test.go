@@ -82,6 +82,11 @@ func TestWhenAStandInGoes(t *testing.T) {
 		"the namespace loses its label": {func(w *world) {
 			delete(w.catalog.Namespaces[""].Labels, placement.PolicyLabel)
 		}, 0, 2},
+		"only the old pod asks, and its node returns": {func(w *world) {
+			w.editPod(w.pod("web")).Labels[placement.PolicyLabel] = string(placement.StandIn)
+			delete(w.catalog.Namespaces[""].Labels, placement.PolicyLabel)
+			heal(w)
+		}, 10, 15},
 		"the old pod says never": {func(w *world) {
 			w.editPod(w.pod("web")).Labels[placement.PolicyLabel] = "never"
 		}, 0, 2},

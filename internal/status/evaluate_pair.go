@@ -99,7 +99,11 @@ func (ev *evaluation) evaluateArmed(pair []Member, leader string) {
 	}
 	ev.setOutlook("If the network partitions now, %s takes over. If its site is lost, %s does.",
 		pair[0], pair[1])
-	if slices.ContainsFunc(pair, Member.eitherFirst) {
+	switch {
+	case pair[0].claimWait() == 0 || pair[1].claimWait() == 0:
+		ev.setOutlook("If the network partitions now, one of the members takes over. " +
+			"If one site is lost, the other one does.")
+	case slices.ContainsFunc(pair, Member.eitherFirst):
 		ev.setOutlook("If the network partitions now, the member that notices it first takes over. " +
 			"If one site is lost, the other one does.")
 	}
@@ -161,10 +165,7 @@ func (ev *evaluation) claimOrder(leader string) []Member {
 		return 1
 	}
 	slices.SortStableFunc(pair, func(a, b Member) int {
-		if a.claimWait() == 0 || b.claimWait() == 0 || a.claimWait() == b.claimWait() {
-			return cmp.Compare(follows(a), follows(b))
-		}
-		return cmp.Compare(a.claimWait(), b.claimWait())
+		return cmp.Or(cmp.Compare(a.claimWait(), b.claimWait()), cmp.Compare(follows(a), follows(b)))
 	})
 	return pair
 }

@@ -212,10 +212,10 @@ func TestStatusOutlook(t *testing.T) {
 	whole, _, _, _ := stubpair.Records(0)
 	foreign := whole
 	foreign.ClusterID++
-	leads := stubpair.Site{Etcd: "leads", Role: f.Leading}
-	follows := stubpair.Site{Etcd: "follows", Role: f.Following}
+	leads := stubpair.Site{Etcd: "leads", Role: f.Leading, ClaimWaitMS: 5000}
+	follows := stubpair.Site{Etcd: "follows", Role: f.Following, ClaimWaitMS: 5000}
+	released := stubpair.Site{Etcd: "follows", Role: f.Following}
 	patient := stubpair.Site{Etcd: "leads", Role: f.Leading, ClaimWaitMS: 6000}
-	eager := stubpair.Site{Etcd: "follows", Role: f.Following, ClaimWaitMS: 5000}
 	full := stubpair.Site{Etcd: "follows", Role: f.Following, Why: "disk-full"}
 	waits := stubpair.Site{Etcd: "no-leader", Role: f.Leaderless, Why: "no-leader"}
 	for _, c := range []struct {
@@ -226,9 +226,9 @@ func TestStatusOutlook(t *testing.T) {
 	}{
 		{stubpair.Pair{A: leads, B: follows, Cut: false, Rec: whole}, "outside", Yes,
 			"If the network partitions now, a takes over. If its site is lost, b does."},
+		{stubpair.Pair{A: patient, B: released, Cut: false, Rec: whole}, "outside", Yes,
+			"If the network partitions now, one of the members takes over. If one site is lost, the other one does."},
 		{stubpair.Pair{A: patient, B: follows, Cut: false, Rec: whole}, "outside", Yes,
-			"If the network partitions now, a takes over. If its site is lost, b does."},
-		{stubpair.Pair{A: patient, B: eager, Cut: false, Rec: whole}, "outside", Yes,
 			"If the network partitions now, b takes over. If its site is lost, a does."},
 		{stubpair.Pair{A: leads, B: follows, Cut: false, Rec: whole}, "a", Unknown,
 			"a could take over. The state of b is unknown, because its agent does not respond."},

@@ -24,6 +24,8 @@ type Plan struct {
 	DropIns  []File   // for other units
 	Dirs     []string // that the service writes; they are created if they are missing
 	Obsolete []string // files to remove
+	// Optional are files whose directory the sandbox can open only to a process that starts later.
+	Optional []string
 	// Replaces are units that are stopped and disabled, in this order, before this one starts.
 	// Those of twok are removed.
 	Replaces []string
@@ -170,5 +172,8 @@ func (p *Plan) isUpToDate(s State) bool {
 			return false
 		}
 	}
-	return true
+	return !slices.ContainsFunc(p.Optional, func(path string) bool {
+		info, err := os.Stat(path)
+		return err == nil && info.ModTime().After(s.Started)
+	})
 }

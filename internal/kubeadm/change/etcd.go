@@ -18,9 +18,6 @@ import (
 	"twok/internal/textfile"
 )
 
-// stateVariable makes etcd exit if it has the flag too.
-const stateVariable = "ETCD_INITIAL_CLUSTER_STATE"
-
 var (
 	etcdLine = regexp.MustCompile(
 		`(?m)^[ \t]*(?:- )?command:\s*\n([ \t]*- )["']?(?:\S*/)?etcd["']?[ \t]*(\r?\n)`)
@@ -34,8 +31,8 @@ func joinOnlyManifest(manifest []byte) ([]byte, error) {
 	switch {
 	case err != nil || !pod.Founds():
 		return manifest, err
-	case bytes.Contains(manifest, []byte(stateVariable)):
-		return nil, errors.New("it has the variable " + stateVariable + "; remove that")
+	case bytes.Contains(manifest, []byte(facts.StateVariable)):
+		return nil, errors.New("it has the variable " + facts.StateVariable + "; remove that")
 	}
 	edited := etcdLine.ReplaceAll(stateLine.ReplaceAll(manifest, nil),
 		[]byte("${0}${1}"+facts.JoinOnlyFlag+"${2}"))
@@ -46,18 +43,29 @@ func joinOnlyManifest(manifest []byte) ([]byte, error) {
 	return edited, err
 }
 
+// TryJoinOnly fails if WriteJoinOnly could not edit the manifest.
+func TryJoinOnly(path string) error {
+	_, _, err := readJoinOnly(path)
+	return err
+}
+
+func readJoinOnly(path string) (text, edited []byte, err error) {
+	text, err = textfile.ReadBytes(path)
+	if err != nil {
+		return nil, nil, err
+	}
+	edited, err = joinOnlyManifest(text)
+	if err != nil {
+		return nil, nil, fmt.Errorf("add %s to %s: %w", facts.JoinOnlyFlag, path, err)
+	}
+	return text, edited, nil
+}
+
 // WriteJoinOnly edits a manifest of etcd. A kubelet that runs restarts etcd if it has changed.
 func WriteJoinOnly(path string) (changed bool, err error) {
-	text, err := textfile.ReadBytes(path)
-	if err != nil {
+	text, edited, err := readJoinOnly(path)
+	if err != nil || bytes.Equal(edited, text) {
 		return false, err
-	}
-	edited, err := joinOnlyManifest(text)
-	if err != nil {
-		return false, fmt.Errorf("add %s to %s: %w", facts.JoinOnlyFlag, path, err)
-	}
-	if bytes.Equal(edited, text) {
-		return false, nil
 	}
 	return true, textfile.Rewrite(path, edited)
 }
@@ -80,7 +88,7 @@ func BeforeKubelet() (changed bool, err error) {
 // ConfigNamesState says whether kubeadm's configuration has any value for JoinOnlyFlag's setting.
 func ConfigNamesState(config corev1.ConfigMap) bool {
 	text := config.Data[kubeadmConfigKey]
-	return strings.Contains(text, facts.StateName) || strings.Contains(text, stateVariable)
+	return strings.Contains(text, facts.StateName) || strings.Contains(text, facts.StateVariable)
 }
 
 // WriteClusterJoinOnly puts JoinOnlyFlag into kubeadm's configuration, from which `kubeadm upgrade`

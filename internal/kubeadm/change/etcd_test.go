@@ -34,9 +34,10 @@ func TestJoinOnlyManifest(t *testing.T) {
 		crlf(etcdManifest): crlf(joins),
 		with(cluster, "    - --initial-cluster-state=new\n"+cluster): joins,
 		joins: "",
-		with(":2380", ":2380,b=https://192.0.2.2:2380"):          "",
-		with("- etcd", "- /twok/twok"):                           "",
-		with(cluster, "    - --config-file=etcd.yaml\n"+cluster): "",
+		with("    name:", "    env: [{name: "+facts.StateVariable+", value: existing}]\n    name:"): "",
+		with(":2380", ":2380,b=https://192.0.2.2:2380"):                                             "",
+		with("- etcd", "- /twok/twok"):                                                              "",
+		with(cluster, "    - --config-file=etcd.yaml\n"+cluster):                                    "",
 	} {
 		if want == "" {
 			want = text
@@ -46,7 +47,7 @@ func TestJoinOnlyManifest(t *testing.T) {
 		}
 	}
 	for want, text := range map[string]string{
-		stateVariable:           with("    name:", "    env: [{name: "+stateVariable+", value: new}]\n    name:"),
+		facts.StateVariable:     with("    name:", "    env: [{name: "+facts.StateVariable+", value: new}]\n    name:"),
 		"one argument per line": "spec: {containers: [{command: [etcd]}]}",
 	} {
 		if _, err := joinOnlyManifest([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {

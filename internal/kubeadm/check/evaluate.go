@@ -251,7 +251,7 @@ func evaluateOwnEtcd(f *facts.Facts) check.Result {
 	case f.Agent.Problem == "" && f.Node.Etcd.Founds:
 		return warned("the agent is armed, but etcd.yaml lacks "+facts.JoinOnlyFlag+
 			", so on an empty disk etcd could accept writes for a moment",
-			facts.InstallCommand+" --restart-etcd; or without that flag, and then reboot this node")
+			facts.InstallCommand+" --restart-etcd; or run `twok kubeadm install`, and reboot this node")
 	}
 	return evaluateService(f.Agent, "the agent is armed")
 }

@@ -1,6 +1,7 @@
 package facts
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +23,8 @@ type LocalEtcd struct {
 	OnHost  bool              // and not in kubeadm's static pod
 	Name    string            // of one that runs on the host
 	Founds  bool              // see StaticPod.Founds
+	// HasStateVariable says that its manifest has StateVariable, as from a patch of kubeadm.
+	HasStateVariable bool
 }
 
 // etcd's manifest, and the flag with which etcd founds no cluster on an empty disk.
@@ -29,21 +32,25 @@ const (
 	EtcdManifest = manifestDir + "/etcd.yaml"
 	StateName    = "initial-cluster-state"
 	JoinOnlyFlag = "--" + StateName + "=existing"
+	// StateVariable makes etcd exit if it has the flag too.
+	StateVariable = "ETCD_INITIAL_CLUSTER_STATE"
 )
 
 // Founds says whether this is an etcd that would make a new cluster of itself on an empty disk.
 // kubeadm writes such a manifest on the first node, and at an upgrade on each.
 func (p StaticPod) Founds() bool {
+	state := cmp.Or(p.Flag(StateName), p.Env[StateVariable])
 	return path.Base(p.Command[0]) == "etcd" && p.Flag("config-file") == "" &&
-		!strings.Contains(p.Flag("initial-cluster"), ",") && p.Flag(StateName) != "existing"
+		!strings.Contains(p.Flag("initial-cluster"), ",") && state != "existing"
 }
 
 // etcdInPod uses the certificate that kubeadm also makes valid for clients.
 func etcdInPod(pod StaticPod) *LocalEtcd {
 	url, _, _ := strings.Cut(pod.Flag("listen-client-urls"), ",")
+	_, hasVariable := pod.Env[StateVariable]
 	return &LocalEtcd{DataDir: pod.Flag("data-dir"), port: clientport.Config{URLs: []string{url},
 		Cert: pod.Flag("cert-file"), Key: pod.Flag("key-file"), CA: pod.Flag("trusted-ca-file")},
-		Founds: pod.Founds()}
+		Founds: pod.Founds(), HasStateVariable: hasVariable}
 }
 
 // etcdOf is how an apiserver reaches its etcd.

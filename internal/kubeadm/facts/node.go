@@ -60,6 +60,7 @@ type StaticPod struct {
 	Path    string
 	name    string
 	Command []string
+	Env     map[string]string
 }
 
 // Flag is the last value of a flag of the pod's command, or nothing.
@@ -203,15 +204,21 @@ func ParseStaticPod(text []byte) (StaticPod, error) {
 	var manifest struct {
 		Metadata struct{ Name string }
 		Spec     struct {
-			Containers []struct{ Command, Args []string }
+			Containers []struct {
+				Command, Args []string
+				Env           []struct{ Name, Value string }
+			}
 		}
 	}
 	if err := yaml.Unmarshal(text, &manifest); err != nil {
 		return StaticPod{}, err
 	}
-	pod := StaticPod{name: manifest.Metadata.Name}
+	pod := StaticPod{name: manifest.Metadata.Name, Env: map[string]string{}}
 	if containers := manifest.Spec.Containers; len(containers) > 0 {
 		pod.Command = append(containers[0].Command, containers[0].Args...)
+		for _, variable := range containers[0].Env {
+			pod.Env[variable.Name] = variable.Value
+		}
 	}
 	if len(pod.Command) == 0 {
 		return pod, errors.New("it has no container with a command")

@@ -143,9 +143,14 @@ func (p Policy) asksForStandIn(pod *corev1.Pod) bool {
 	return !p.refuses() && (p != Default || IsClusterDNS(pod))
 }
 
-// AsksForStandIn says whether a pod of a ReplicaSet, or its stand-in, still has that consent.
-func (c *Catalog) AsksForStandIn(p *corev1.Pod, set types.UID) bool {
-	return c.policyIn(p, c.Workloads[c.Workloads[set].Owner.UID]).asksForStandIn(p)
+// AsksForStandIn says whether a stand-in still has that consent. Only the old pod has every label
+// that may have given it. So when that pod is nil, it takes a refusal to end the stand-in.
+func (c *Catalog) AsksForStandIn(old, standIn *corev1.Pod, set types.UID) bool {
+	policy := c.policyIn(cmp.Or(old, standIn), c.Workloads[c.Workloads[set].Owner.UID])
+	if old == nil {
+		return !policy.refuses()
+	}
+	return policy.asksForStandIn(old)
 }
 
 // IsClusterDNS finds CoreDNS, the one workload of which twok knows that it may run twice.

@@ -136,7 +136,7 @@ var reasonText = [numReasons]text{
 	RecordMissing: {"record-missing", "the leader's agent creates the record: wait for a leader, " +
 		"and if the other member leads, install or start its agent"},
 	TokenMissing: {"token-missing", "wait until the pair is whole: the leader's agent writes the " +
-		"token; check that it runs"},
+		"token; check that it runs, and that nothing else writes the key /twok/pair"},
 	TokenGeneration: {"token-generation", "this member's data is from a different generation than " +
 		"the record: once the survivor leads, this member rejoins automatically"},
 	TokenLate: {"token-late", "the Raft term changed while the token was being written: wait until " +
@@ -154,7 +154,7 @@ var reasonText = [numReasons]text{
 		"the WAL was written by an etcd older than 3.5: upgrade etcd while the pair is whole"},
 	RolledBack: {"rolled-back", "the data is older than what this member once held: its disk was " +
 		"restored, or a copy of its disk is running elsewhere and must be stopped; let the other " +
-		"member lead, or force a claim"},
+		"member lead, or force a claim, which is the only fix if the record names this member"},
 	DiskFull: {"disk-full", "free up space on the data volume: twok needs the size of the WAL plus " +
 		"128 MB, and a forced claim also needs the size of the database plus 64 MB"},
 	EtcdUnsafe: {"etcd-unsafe", "do not restart etcd until you have removed --force-new-cluster, " +

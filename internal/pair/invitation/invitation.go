@@ -93,8 +93,8 @@ func Answer(ctx context.Context, c *clientv3.Client, dir paircert.Directory, now
 	if err := json.Unmarshal(file, &p); err != nil {
 		return fmt.Errorf("%s: %w", dir.Invitation(), err)
 	}
-	if now.After(p.Until) {
-		return os.Remove(dir.Invitation())
+	if now.After(p.Until) { // the key's lease may not be over, because a restart of etcd renews it
+		return end(ctx, c, dir)
 	}
 	// This also works while the second voter is down.
 	list, err := c.MemberList(ctx, clientv3.WithSerializable())
@@ -102,13 +102,16 @@ func Answer(ctx context.Context, c *clientv3.Client, dir paircert.Directory, now
 		return err
 	}
 	if voters(etcdapi.Listed(list.Members)) > 1 {
-		if err := os.Remove(dir.Invitation()); err != nil {
-			return err
-		}
-		_, err = c.Delete(ctx, Key)
-		return err
+		return end(ctx, c, dir)
 	}
 	return p.answer(ctx, c)
+}
+
+// end deletes the secrets first, because etcd may not take a write.
+func end(ctx context.Context, c *clientv3.Client, dir paircert.Directory) error {
+	removeErr := os.Remove(dir.Invitation())
+	_, err := c.Delete(ctx, Key)
+	return errors.Join(removeErr, err)
 }
 
 func voters(members []etcdapi.Member) (n int) {

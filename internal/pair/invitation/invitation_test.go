@@ -145,6 +145,9 @@ func TestOnlyTheOpenInvitationIsAnswered(t *testing.T) {
 	if v.isAnswered(v.secret, time.Now().Add(61*time.Minute)) || v.isOpen() {
 		t.Error("the invitation outlasts its hour")
 	}
+	if _, err := v.fetch(v.secret); !errors.Is(err, ErrOver) {
+		t.Errorf("after its hour the invitation gets %v", err)
+	}
 }
 
 func TestASecondVoterEndsTheInvitation(t *testing.T) {
