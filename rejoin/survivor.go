@@ -14,8 +14,7 @@ import (
 
 	"twok/internal/clock"
 	etcdapi "twok/internal/etcd/api"
-	"twok/internal/pair/failover"
-	"twok/internal/pair/member"
+	"twok/internal/etcd/membership"
 )
 
 var (
@@ -111,8 +110,8 @@ func (s *Survivor) List(ctx context.Context, site Site) (List, error) {
 		if err != nil {
 			return err
 		}
-		members := member.Configuration(etcdapi.Listed(resp.Members))
-		l = failover.ListOf(members, site.ID, site.PeerURLs, site.FormerPeerURLs...)
+		members := etcdapi.Configuration(etcdapi.Listed(resp.Members))
+		l = membership.ListOf(members, site.ID, site.PeerURLs, site.FormerPeerURLs...)
 		l.Leader = st.Leader
 		l.Cluster = resp.Header.ClusterId
 		l.Version = cluster

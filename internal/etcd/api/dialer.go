@@ -25,6 +25,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"twok/internal/connect"
+	"twok/internal/etcd/membership"
 )
 
 var (
@@ -285,4 +286,14 @@ func Minor(v string) uint32 {
 		return 0
 	}
 	return uint32(major)<<16 | uint32(minor)
+}
+
+// Configuration is a member list without its client URLs.
+func Configuration(list []Member) []membership.Member {
+	ms := make([]membership.Member, 0, len(list))
+	for _, m := range list {
+		c := membership.Member{ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs, Learner: m.Learner}
+		ms = append(ms, c)
+	}
+	return ms
 }

@@ -3,23 +3,23 @@ package agent
 import (
 	"slices"
 
-	"twok/internal/pair/news"
+	"twok/internal/certfile"
 	"twok/internal/pair/preflight"
 	"twok/internal/pair/stores"
 )
 
 // expiring is a credential with a known end.
 type expiring struct {
-	news.Credential
+	certfile.Lifetime
 	label   string // of its metric
 	ofOther bool   // the other member serves it, whose agent sends the notification
 }
 
 // expiringOf lists the certificates that the checks have seen, and the arbiter's credentials.
-func expiringOf(f *preflight.Facts, ofStore []stores.Credential) (all []expiring) {
+func expiringOf(f *preflight.Facts, ofStore []certfile.Lifetime) (all []expiring) {
 	addCertificate := func(c preflight.Certificate, ofOther bool) {
 		if c.Err == nil {
-			all = append(all, expiring{label: c.What, ofOther: ofOther, Credential: news.Credential{
+			all = append(all, expiring{label: c.What, ofOther: ofOther, Lifetime: certfile.Lifetime{
 				Name: "the certificate of " + c.What, Start: c.NotBefore, End: c.NotAfter}})
 		}
 	}
@@ -30,16 +30,16 @@ func expiringOf(f *preflight.Facts, ofStore []stores.Credential) (all []expiring
 	}
 	for _, c := range slices.Concat(f.Client.Served, f.Peer.Served) {
 		addCertificate(c, !c.Local)
-		if c.Local && !c.CANotAfter.IsZero() {
+		if c.Local && !c.CA.End.IsZero() {
 			addCertificate(preflight.Certificate{What: "the CA of " + c.What,
-				NotBefore: c.CANotBefore, NotAfter: c.CANotAfter}, false)
+				NotBefore: c.CA.Start, NotAfter: c.CA.End}, false)
 		}
 	}
 	for _, c := range f.Arbiter.Certificates.Served {
 		addCertificate(c, false)
 	}
 	for _, c := range ofStore {
-		all = append(all, expiring{label: c.Name, Credential: news.Credential(c)})
+		all = append(all, expiring{label: c.Name, Lifetime: c})
 	}
 	return all
 }
@@ -47,12 +47,12 @@ func expiringOf(f *preflight.Facts, ofStore []stores.Credential) (all []expiring
 // publishExpiry gives each credential's end to the metric and to the notifier.
 func (a *Agent) publishExpiry(f *preflight.Facts) {
 	seen := map[string]bool{}
-	var own []news.Credential
+	var own []certfile.Lifetime
 	for _, c := range expiringOf(f, stores.Credentials(a.cfg().ArbiterName)) {
 		seen[c.label] = true
 		certificate.WithLabelValues(c.label).Set(float64(c.End.Unix()))
 		if !c.ofOther {
-			own = append(own, c.Credential)
+			own = append(own, c.Lifetime)
 		}
 	}
 	for label := range a.certificateLabels {

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"twok/internal/certfile"
 	"twok/internal/clock"
 	"twok/internal/daemon"
 	etcdsettings "twok/internal/etcd/settings"
@@ -26,7 +27,7 @@ type newsDesk struct {
 	role news.Role // as last logged; only the loop uses it
 	// takeover stays until the notifier takes it, because a member may be alone only for a moment.
 	takeover    atomic.Pointer[news.Takeover]
-	credentials atomic.Pointer[[]news.Credential]
+	credentials atomic.Pointer[[]certfile.Lifetime]
 	writer      atomic.Pointer[news.Writer]
 	delivery    atomic.Pointer[agentreport.Notifications]
 	notified    atomic.Bool // see agentreport.Report

@@ -12,8 +12,8 @@ import (
 
 	"twok/arbiter"
 	etcdapi "twok/internal/etcd/api"
+	"twok/internal/etcd/membership"
 	"twok/internal/pair/failover"
-	"twok/internal/pair/member"
 	pairtoken "twok/internal/pair/token"
 )
 
@@ -99,7 +99,7 @@ func (a *Agent) sample(ctx context.Context, e *failover.Event) error {
 	}
 	e.Position = arbiter.Position{Index: st2.RaftAppliedIndex, Term: st2.RaftTerm}
 	e.Token = pairtoken.OfThisCluster(get)
-	e.Voters = failover.VotersOf(member.Configuration(etcdapi.Listed(list.Members)))
+	e.Voters = membership.VotersOf(etcdapi.Configuration(etcdapi.Listed(list.Members)))
 	return setOutcome(e, nil)
 }
 

@@ -242,13 +242,6 @@ func (p Past) hadThirdVoter(self uint64, applied Voters, since uint64,
 	return len(others) > 1
 }
 
-// Voters is a configuration's voters, as far as the rules ask.
-type Voters struct {
-	Count    uint8 // saturates at 255
-	IDs      [2]uint64
-	Learners uint8
-}
-
 // MaxRemove is how many other members one append can remove.
 const MaxRemove = 8
 
@@ -273,21 +266,6 @@ type Confs struct {
 	Remove    [MaxRemove]uint64
 	FormerIDs uint8
 	Overflow  bool
-}
-
-// ConfMember is a member of a configuration.
-type ConfMember struct {
-	ID            uint64
-	Name          string
-	Learner       bool
-	PeerURLs      []string
-	uncertain     bool // etcd may have rejected its addition; see accept
-	urlsUncertain bool // etcd may have rejected the change to these peer URLs
-}
-
-// hasPeerURL says whether the member has one of these peer URLs.
-func (m *ConfMember) hasPeerURL(urls []string) bool {
-	return slices.ContainsFunc(m.PeerURLs, func(u string) bool { return slices.Contains(urls, u) })
 }
 
 // ConfChangeKind is what an entry does to a configuration.
@@ -337,7 +315,7 @@ func foldSite(self uint64, site []string, applied []ConfMember, removed []uint64
 	former := map[uint64]bool{}
 	see := func() Voters {
 		for _, m := range members {
-			former[m.ID] = former[m.ID] || (m.ID != self && m.hasPeerURL(site))
+			former[m.ID] = former[m.ID] || (m.ID != self && m.HasPeerURL(site))
 		}
 		return c.add(self, members, others)
 	}
@@ -357,7 +335,7 @@ func foldSite(self uint64, site []string, applied []ConfMember, removed []uint64
 	}
 	c.Only = true
 	for _, m := range members {
-		c.Only = c.Only && (m.ID == self || m.Learner || m.uncertain || former[m.ID])
+		c.Only = c.Only && (m.ID == self || m.Learner || m.Uncertain || former[m.ID])
 	}
 	var mine, rest []uint64
 	for _, id := range c.Remove {
@@ -387,13 +365,13 @@ func accept(members map[uint64]ConfMember, gone map[uint64]bool, ch ConfChange) 
 	switch ch.Kind {
 	case ChangeAdd, ChangeAddLearner:
 		learner := ch.Kind == ChangeAddLearner
-		if urlTaken(members, ch) || (ok && !m.uncertain) {
+		if urlTaken(members, ch) || (ok && !m.Uncertain) {
 			return false
 		}
 		uncertain := wasRemoved || ok || urlMayBeTaken(members, ch.ID) ||
 			(learner && hasLearner(members))
 		members[ch.ID] = ConfMember{ID: ch.ID, Learner: learner && (m.Learner || !ok),
-			PeerURLs: ch.PeerURLs, uncertain: uncertain}
+			PeerURLs: ch.PeerURLs, Uncertain: uncertain}
 	case ChangePromote:
 		if !m.Learner { // a voter, or nobody
 			return false
@@ -405,13 +383,13 @@ func accept(members map[uint64]ConfMember, gone map[uint64]bool, ch ConfChange) 
 			return false
 		}
 		delete(members, ch.ID)
-		gone[ch.ID] = !m.uncertain
+		gone[ch.ID] = !m.Uncertain
 	case ChangeUpdate:
 		if !ok || urlTaken(members, ch) {
 			return false
 		}
 		m.PeerURLs = ch.PeerURLs
-		m.urlsUncertain = urlMayBeTaken(members, ch.ID)
+		m.URLsUncertain = urlMayBeTaken(members, ch.ID)
 		members[ch.ID] = m
 	}
 	return true
@@ -429,7 +407,7 @@ func hasLearner(members map[uint64]ConfMember) bool {
 // urlMayBeTaken says whether another member than id may have peer URLs that are not known here.
 func urlMayBeTaken(members map[uint64]ConfMember, id uint64) bool {
 	for _, m := range members {
-		if m.ID != id && (m.uncertain || m.urlsUncertain) {
+		if m.ID != id && (m.Uncertain || m.URLsUncertain) {
 			return true
 		}
 	}
@@ -439,7 +417,7 @@ func urlMayBeTaken(members map[uint64]ConfMember, id uint64) bool {
 // urlTaken says whether another member certainly has one of the peer URLs of ch.
 func urlTaken(members map[uint64]ConfMember, ch ConfChange) bool {
 	for _, m := range members {
-		if m.ID != ch.ID && !m.uncertain && !m.urlsUncertain && m.hasPeerURL(ch.PeerURLs) {
+		if m.ID != ch.ID && !m.Uncertain && !m.URLsUncertain && m.HasPeerURL(ch.PeerURLs) {
 			return true
 		}
 	}
@@ -458,16 +436,16 @@ func (c *Confs) add(self uint64, members map[uint64]ConfMember, others map[uint6
 		if m.ID != self {
 			c.addToRemove(m.ID)
 		}
-		c.Learner = c.Learner || (m.ID == self && (m.Learner || m.uncertain))
-		v.add(m.ID, m.Learner)
+		c.Learner = c.Learner || (m.ID == self && (m.Learner || m.Uncertain))
+		v.Add(m.ID, m.Learner)
 		if m.Learner {
 			continue
 		}
-		if !m.uncertain {
+		if !m.Uncertain {
 			certainVoters++
 		}
 		if m.ID == self {
-			selfVotes = !m.uncertain
+			selfVotes = !m.Uncertain
 			continue
 		}
 		otherVoters = countUp(otherVoters)

@@ -1,6 +1,10 @@
 package failover
 
-import "testing"
+import (
+	"testing"
+
+	"twok/internal/etcd/membership"
+)
 
 func TestUnarmedMemberReadsOften(t *testing.T) {
 	for name, edit := range map[string]func(*State){
@@ -123,7 +127,7 @@ func TestWhatIsMoreUrgentThanACall(t *testing.T) {
 		"another member list": {func(s *State) { s.Obs.PeerReachable, s.ListAge = true, s.P.ListInterval }, false},
 		"the read of the WAL": {func(s *State) { s.WALCheck, s.NoLeader = DataUnchecked, s.P.ClaimAfter/2 }, true},
 		"a live claim": {func(s *State) {
-			s.P.Live, s.Obs.LiveTested, s.Obs.Voters = true, true, VotersOf(pairOf(idA, idB))
+			s.P.Live, s.Obs.LiveTested, s.Obs.Voters = true, true, membership.VotersOf(pairOf(idA, idB))
 			s.NoLeader = 10 * s.P.ClaimAfter
 		}, true},
 		"the restart after a partition": {func(s *State) {

@@ -1,6 +1,10 @@
 package failover
 
-import "slices"
+import (
+	"slices"
+
+	"twok/internal/etcd/membership"
+)
 
 // This file turns raw observations into the facts that the rules use. The agent, the tests' world,
 // the simulation and the explorer all call it, so that a derived fact is the same for all of them.
@@ -66,66 +70,20 @@ func (t *Tail) AddWrite(recordID string, generation uint64) {
 	t.Generation = max(t.Generation, generation)
 }
 
-// VotersOf sums up a member list.
-func VotersOf(ms []ConfMember) (v Voters) {
-	for i := range ms {
-		v.add(ms[i].ID, ms[i].Learner)
-	}
-	return v
-}
+// The member lists in the core's state, events and data.
+type (
+	ConfMember = membership.Member
+	Voters     = membership.Voters
+	List       = membership.List
+	Listing    = membership.Listing
+)
 
-// add keeps the two lowest IDs of voters, ascending.
-func (v *Voters) add(id uint64, learner bool) {
-	if learner {
-		v.Learners = countUp(v.Learners)
-		return
-	}
-	switch {
-	case v.Count == 0 || id < v.IDs[0]:
-		v.IDs = [2]uint64{id, v.IDs[0]}
-	case v.Count == 1 || id < v.IDs[1]:
-		v.IDs[1] = id
-	}
-	v.Count = countUp(v.Count)
-}
-
-// other is the other voter of a pair.
-func (v Voters) other(self uint64) uint64 {
-	switch {
-	case v.Count != 2:
-	case v.IDs[0] == self:
-		return v.IDs[1]
-	case v.IDs[1] == self:
-		return v.IDs[0]
-	}
-	return 0
-}
-
-// ListOf is what another member's list says of this site: of self, the ID in its own WAL, and of
-// its peer URLs. Without data there is no ID; the site then is known by its peer URLs alone.
-// former are peer URLs that the site has left. A learner there is a leftover, whatever its ID,
-// because the survivor could send it no snapshot (P28).
-func ListOf(ms []ConfMember, self uint64, site []string, former ...string) List {
-	l := List{OK: true, Voters: VotersOf(ms)}
-	for i := range ms {
-		m := &ms[i]
-		here := m.hasPeerURL(site)
-		switch {
-		case m.Learner && !here && m.hasPeerURL(former):
-			l.Leftover = m.ID
-		case m.ID == self && m.Learner:
-			l.Self = ListedLearner
-		case m.ID == self, self == 0 && !m.Learner && here:
-			l.Self = ListedVoter
-		case m.Learner && here:
-			l.Leftover = m.ID
-			l.Unstarted = m.Name == ""
-		case m.Learner:
-			l.Stranger = m.ID
-		}
-	}
-	return l
-}
+// The values of a Listing.
+const (
+	NotListed     = membership.NotListed
+	ListedLearner = membership.ListedLearner
+	ListedVoter   = membership.ListedVoter
+)
 
 // isLone says whether etcd has a leader and a single voter.
 func (o *Obs) isLone() bool { return o.Etcd == EtcdHasLeader && o.Voters.Count == 1 }
@@ -164,7 +122,7 @@ func (o *Obs) SetMembers(ms []ConfMember) bool {
 		return false
 	}
 	o.Learner = ms[i].Learner
-	o.Voters = VotersOf(ms)
+	o.Voters = membership.VotersOf(ms)
 	return true
 }
 

@@ -1,6 +1,10 @@
 package failover
 
-import "testing"
+import (
+	"testing"
+
+	"twok/internal/etcd/membership"
+)
 
 // same fails the test unless got is want.
 func same[T comparable](t *testing.T, what string, got, want T) {
@@ -45,12 +49,12 @@ func TestTailWrote(t *testing.T) {
 // The order of a member list does not matter, and only a pair has an other voter.
 func TestVotersOf(t *testing.T) {
 	for _, ids := range [][]uint64{{1, 2, 3}, {1, 3, 2}, {2, 1, 3}, {2, 3, 1}, {3, 1, 2}, {3, 2, 1}} {
-		three := VotersOf(pairOf(ids...))
+		three := membership.VotersOf(pairOf(ids...))
 		same(t, "three voters", three, Voters{Count: 3, IDs: [2]uint64{1, 2}})
-		same(t, "the other one of three", three.other(1), 0)
-		pair := VotersOf(pairOf(ids[:2]...))
-		same(t, "the other one of a pair", pair.other(ids[0]), ids[1])
-		same(t, "the other one for a stranger", pair.other(ids[2]), 0)
+		same(t, "the other one of three", three.Other(1), 0)
+		pair := membership.VotersOf(pairOf(ids[:2]...))
+		same(t, "the other one of a pair", pair.Other(ids[0]), ids[1])
+		same(t, "the other one for a stranger", pair.Other(ids[2]), 0)
 	}
 }
 
@@ -73,8 +77,8 @@ func TestListOf(t *testing.T) {
 		{"no ID, a voter elsewhere", 0, false, "there", List{}},
 	} {
 		ms := append(pairOf(idB), ConfMember{ID: idC, Learner: c.learner, PeerURLs: []string{c.url}})
-		c.want.OK, c.want.Voters = true, VotersOf(ms)
-		same(t, c.name, ListOf(ms, c.self, []string{"here"}), c.want)
+		c.want.OK, c.want.Voters = true, membership.VotersOf(ms)
+		same(t, c.name, membership.ListOf(ms, c.self, []string{"here"}), c.want)
 	}
 }
 
@@ -98,7 +102,7 @@ func TestObservation(t *testing.T) {
 		func(o *Obs) { o.Learner, o.Voters = false, Voters{} })
 	learner := []ConfMember{{ID: idB}, {ID: idA, Learner: true}}
 	step("a learner", func(o *Obs) { same(t, "listed", o.SetMembers(learner), true) },
-		func(o *Obs) { o.Voters = VotersOf(learner) })
+		func(o *Obs) { o.Voters = membership.VotersOf(learner) })
 	step("a token", func(o *Obs) { o.SetToken(Token{Present: true, EntryTerm: 5}) },
 		func(o *Obs) { o.Token = Token{Present: true} })
 	same(t, "a new ID", before.WithNewID(idC, 99), Obs{Etcd: EtcdUnreachable, Member: idC, Cluster: 99,
@@ -161,7 +165,7 @@ func TestListOfAfterANewAddress(t *testing.T) {
 	} {
 		c.member.ID = idC
 		ms := append(pairOf(idB), c.member)
-		c.want.OK, c.want.Voters = true, VotersOf(ms)
-		same(t, name, ListOf(ms, idC, []string{"new"}, "old"), c.want)
+		c.want.OK, c.want.Voters = true, membership.VotersOf(ms)
+		same(t, name, membership.ListOf(ms, idC, []string{"new"}, "old"), c.want)
 	}
 }

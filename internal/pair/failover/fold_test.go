@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"twok/internal/etcd/membership"
 )
 
 // etcdList is etcd's own list of the members: what ValidateConfigurationChange makes of a log.
@@ -92,11 +94,11 @@ func TestFoldsCoverEtcd(t *testing.T) {
 		for _, m := range applied {
 			l.members[m.ID] = m
 		}
-		first := VotersOf(l.list())
+		first := membership.VotersOf(l.list())
 		var changes []ConfChange
 		var past []PlacedChange
 		in := func() bool { m, ok := l.members[self]; return ok && !m.Learner }
-		alone := func() bool { return VotersOf(l.list()).Count == 1 }
+		alone := func() bool { return membership.VotersOf(l.list()).Count == 1 }
 		selfEver, aloneEver, learnerEver := in(), alone(), l.members[self].Learner
 		most := len(l.otherVoters(self))
 		ever, others := map[uint64]bool{}, map[uint64]bool{}
@@ -150,7 +152,7 @@ func TestFoldsCoverEtcd(t *testing.T) {
 		}
 		check(c.Only || !only, "no voter of another site")
 
-		v, gone := VotersOf(l.list()), slices.Collect(maps.Keys(l.removed))
+		v, gone := membership.VotersOf(l.list()), slices.Collect(maps.Keys(l.removed))
 		again := slices.ContainsFunc(changes, func(c ConfChange) bool {
 			return (c.Kind == ChangeAdd || c.Kind == ChangeAddLearner) && slices.ContainsFunc(applied, func(m ConfMember) bool { return m.ID == c.ID })
 		})

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"twok/arbiter"
+	"twok/internal/etcd/membership"
 )
 
 // perform carries out one action and returns its answer. How it ends can be told
@@ -260,7 +261,7 @@ func (s *site) carry(a Action, e *Event) {
 	case WriteToken:
 		e.Outcome = Failed
 		ms, _ := d.conf(d.commit)
-		if v := VotersOf(ms); d.leads && v.Count == 2 {
+		if v := membership.VotersOf(ms); d.leads && v.Count == 2 {
 			t := Token{Present: true, RecordID: a.RecordID, Generation: a.Generation, Cluster: clusterID, Members: v.IDs, Term: d.term, EntryTerm: d.term}
 			d.log = append(d.log, entry{term: d.term, token: t})
 			e.Outcome, e.Token = Done, t
@@ -303,7 +304,7 @@ func (s *site) startEtcd() {
 // list is the member list of the lone or paired leader, as it concerns this site.
 func (s *site) list(o *site) List {
 	ms, _ := o.etcd.conf(o.etcd.commit)
-	l := ListOf(ms, s.etcd.id, s.url())
+	l := membership.ListOf(ms, s.etcd.id, s.url())
 	l.Leader, l.Cluster, l.Version = o.etcd.id, clusterID, o.etcd.version
 	return l
 }

@@ -3,6 +3,8 @@ package failover
 import (
 	"slices"
 	"testing"
+
+	"twok/internal/etcd/membership"
 )
 
 func TestPhasesOfARejoin(t *testing.T) {
@@ -31,7 +33,7 @@ func TestOutageEndsWhatThePairLacked(t *testing.T) {
 func TestNextRejoinDecidesOnItsOwnData(t *testing.T) {
 	s := after(CatchingUp, func(s *State) {
 		s.OldData = SetAside
-		s.Obs.Learner, s.Obs.Voters = false, VotersOf(pairOf(idB, idC))
+		s.Obs.Learner, s.Obs.Voters = false, membership.VotersOf(pairOf(idB, idC))
 	}, Event{Kind: Tick})
 	same(t, "the phase", s.Phase, Following)
 	same(t, "the old data", s.OldData, MayBeKept)

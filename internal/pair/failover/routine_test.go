@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"twok/arbiter"
+	"twok/internal/etcd/membership"
 )
 
 // stalls runs a leader's agent through outages of the other member, in which etcd still says that
@@ -175,7 +176,7 @@ func TestFormerURLs(t *testing.T) {
 	same(t, "at once again", s.SiteAction, NoAction)
 
 	ms := []ConfMember{{ID: idB}, {ID: idC, Learner: true, PeerURLs: []string{"http://old"}}}
-	l := ListOf(ms, idC, []string{"http://new"}, "http://old")
+	l := membership.ListOf(ms, idC, []string{"http://new"}, "http://old")
 	same(t, "the learner's listing", l.Self, NotListed)
 	same(t, "the leftover", l.Leftover, idC)
 }

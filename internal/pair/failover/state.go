@@ -487,31 +487,6 @@ func (p Purpose) claims() bool {
 // periodic says whether the swap is one of those that Params.ConfirmInterval makes due.
 func (p Purpose) periodic() bool { return p == ForConfirm || p == ForWhole || p == ForMark }
 
-// List is a linearizable member list at the other member, through its client port,
-// as it concerns this site.
-type List struct {
-	OK       bool // the list was read, and the answering member leads or follows a leader
-	Leader   uint64
-	Cluster  uint64
-	Version  uint32 // cluster version, major<<16|minor
-	Voters   Voters
-	Self     Listing // of the ID that the local WAL carries
-	Leftover uint64  // a learner with this site's peer URLs and another ID (F7)
-	Stranger uint64  // any other learner
-
-	Unstarted bool // Leftover has published no name, so no etcd has run under that ID
-}
-
-// Listing is what a list says of a member.
-type Listing uint8
-
-// The values of a Listing.
-const (
-	NotListed Listing = iota
-	ListedLearner
-	ListedVoter
-)
-
 // Offline returns the state and the first action of a claim that an operator makes without a
 // running agent. It begins with the stop. known is what the state file says of both etcds.
 func Offline(p Params, mine Own, known Obs) (State, Action) {

@@ -50,7 +50,7 @@ func (m *machine) drain() bool {
 // agent knows then that its member list is newer than the claim.
 func (m *machine) drainedReplaced() bool {
 	s, rec := &m.s, &m.s.Rec
-	other := s.Obs.Voters.other(rec.Survivor.ID)
+	other := s.Obs.Voters.Other(rec.Survivor.ID)
 	drained := s.recordCurrent() && rec.Drain && rec.Leaving != 0
 	listIsNewer := isConfirmed(rec) || rec.Survivor.ID == m.self()
 	return drained && listIsNewer && other != 0 && other != rec.Leaving
@@ -60,7 +60,7 @@ func (m *machine) drainedReplaced() bool {
 // is still a voter. A member that is about to stop only finishes a drain that it has claimed (P24).
 func (m *machine) drainRequested() bool {
 	s, rec := &m.s, &m.s.Rec
-	if !s.recordCurrent() || rec.Leaving == 0 || rec.Leaving != s.Obs.Voters.other(m.self()) {
+	if !s.recordCurrent() || rec.Leaving == 0 || rec.Leaving != s.Obs.Voters.Other(m.self()) {
 		return false
 	}
 	if rec.Drain {

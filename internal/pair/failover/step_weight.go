@@ -17,7 +17,7 @@ func (m *machine) followWeights() {
 		return
 	}
 	s.BothArmed = min(s.BothArmed+max(m.e.Ticks, 1), s.P.ReturnAfter)
-	other := s.Obs.Voters.other(m.self())
+	other := s.Obs.Voters.Other(m.self())
 	if !s.Obs.PeerPreferred || s.BothArmed < s.P.ReturnAfter {
 		return
 	}

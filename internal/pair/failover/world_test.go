@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"twok/arbiter"
+	"twok/internal/etcd/membership"
 )
 
 // world is two agents, their abstract etcds and one register. The etcds are as
@@ -422,7 +423,7 @@ func (s *site) obs() Obs {
 	o.Impaired = s.sick
 	o.Running, o.FenceOnDisk, o.Waiver = s.checksStarts && s.alive(), s.fence, s.waiver
 	if ms, _ := e.conf(e.commit); s.checksStarts {
-		voters := VotersOf(ms)
+		voters := membership.VotersOf(ms)
 		o.Lone = voters.Count == 1 && voters.IDs[0] == e.id
 	}
 	o.SetSilent(EtcdUnreachable)

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	etcdapi "twok/internal/etcd/api"
 	"twok/internal/pair/failover"
 	"twok/walsurgery"
 )
@@ -37,7 +38,7 @@ func StoredMembership(dataDir string) (Membership, error) {
 		}
 		return db.readMembership(t)
 	})
-	return Membership{db.applied, Configuration(db.members), db.removed, raft}, err
+	return Membership{db.applied, etcdapi.Configuration(db.members), db.removed, raft}, err
 }
 
 func readConfState(t *tree) (raft ConfState, err error) {

@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"twok/internal/pair/failover"
+	"twok/internal/etcd/membership"
 	"twok/walsurgery"
 )
 
@@ -30,7 +30,7 @@ const restoredAlone = "0000000000000001-0000000000000001.snap"
 // that the log may hold a removal which the database lacks. With an error the result is incomplete.
 func ReadOrigin(dataDir string, self uint64, mayLag bool) (o Origin, err error) {
 	stored, dbErr := StoredMembership(dataDir)
-	voters := failover.VotersOf(stored.Members)
+	voters := membership.VotersOf(stored.Members)
 	o.Lone = voters.Count == 1 && voters.IDs[0] == self
 	_, statErr := os.Stat(filepath.Join(dataDir, "member", "snap", restoredAlone))
 	o.Restored = statErr == nil

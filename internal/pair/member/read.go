@@ -109,7 +109,7 @@ func dataOf(db database, log *walsurgery.Log, termAt uint64,
 		return d, err
 	}
 	d = failover.Survey(d, failover.Membership{
-		Site: site, Applied: Configuration(db.members), Removed: db.removed,
+		Site: site, Applied: etcdapi.Configuration(db.members), Removed: db.removed,
 		Changes: append(changes, t.changes...),
 	})
 	return d, errors.Join(tokenErr, t.badErr, t.unknownErr)
@@ -225,14 +225,4 @@ func tokenEntryIn(log *walsurgery.Log, begin, end uint64, value []byte,
 		}
 	}
 	return found, index, nil
-}
-
-// Configuration is a member list as the core takes it.
-func Configuration(list []etcdapi.Member) []failover.ConfMember {
-	ms := make([]failover.ConfMember, 0, len(list))
-	for _, m := range list {
-		c := failover.ConfMember{ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs, Learner: m.Learner}
-		ms = append(ms, c)
-	}
-	return ms
 }

@@ -6,13 +6,9 @@ import (
 	"slices"
 	"strings"
 	"time"
-)
 
-// Credential is a certificate, a token or a SAS that this agent depends on.
-type Credential struct {
-	Name       string
-	Start, End time.Time // Start is zero if it is not known
-}
+	"twok/internal/certfile"
+)
 
 // Notice is what was reported of a credential. A renewal changes End, and so starts the count anew.
 type Notice struct {
@@ -20,10 +16,10 @@ type Notice struct {
 	Count int   `json:"count"`
 }
 
-// notice counts the reminders that are due: two weeks before the end, as the alert
+// noticeOf counts the reminders that are due: two weeks before the end, as the alert
 // TwokCertificateEnds, a day before it, and at the end. None comes before the last sixth of the
 // lifetime, because cert-manager and the kubelet renew a short-lived credential before that.
-func (c Credential) notice(now time.Time) Notice {
+func noticeOf(c certfile.Lifetime, now time.Time) Notice {
 	n := Notice{End: c.End.Unix()}
 	for _, before := range []time.Duration{14 * 24 * time.Hour, 24 * time.Hour, 0} {
 		if c.End.Sub(now) <= min(before, max(0, c.End.Sub(c.Start)/6)) {
@@ -41,13 +37,14 @@ type Renewal struct {
 }
 
 // withStarts returns the view's credentials by their end, with the starts that were observed.
-func withStarts(known map[string]Renewal, v View) (next map[string]Renewal, all []Credential) {
+func withStarts(known map[string]Renewal,
+	v View) (next map[string]Renewal, all []certfile.Lifetime) {
 	next = map[string]Renewal{}
 	maps.Copy(next, known)
-	byEnd := func(a, b Credential) int { return a.End.Compare(b.End) }
+	byEnd := func(a, b certfile.Lifetime) int { return a.End.Compare(b.End) }
 	for _, c := range slices.SortedStableFunc(slices.Values(v.Credentials), byEnd) {
 		// Two CAs of a chain can have one name. They would replace each other's notice at each step.
-		if slices.ContainsFunc(all, func(first Credential) bool { return first.Name == c.Name }) {
+		if slices.ContainsFunc(all, func(first certfile.Lifetime) bool { return first.Name == c.Name }) {
 			continue
 		}
 		if c.Start.IsZero() {
@@ -72,27 +69,27 @@ func (r Renewal) seeing(end int64, now time.Time) Renewal {
 	return Renewal{End: end}
 }
 
-func dueCredentials(told map[string]Notice, v View) (due []Credential) {
+func dueCredentials(told map[string]Notice, v View) (due []certfile.Lifetime) {
 	for _, c := range v.Credentials {
-		if n := c.notice(v.Now); n.Count > 0 && n != told[c.Name] {
+		if n := noticeOf(c, v.Now); n.Count > 0 && n != told[c.Name] {
 			due = append(due, c)
 		}
 	}
 	return due
 }
 
-func withNotices(told map[string]Notice, due []Credential, now time.Time) map[string]Notice {
+func withNotices(told map[string]Notice, due []certfile.Lifetime, now time.Time) map[string]Notice {
 	next := map[string]Notice{}
 	maps.Copy(next, told)
 	for _, c := range due {
-		next[c.Name] = c.notice(now)
+		next[c.Name] = noticeOf(c, now)
 	}
 	return next
 }
 
 // expirySentence is one for all, because a member's certificates are usually issued together.
 // The first of them ends first.
-func expirySentence(due []Credential, v View) string {
+func expirySentence(due []certfile.Lifetime, v View) string {
 	var names []string
 	for _, c := range due {
 		names = append(names, c.Name)

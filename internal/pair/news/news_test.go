@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"twok/arbiter"
+	"twok/internal/certfile"
 	"twok/internal/notify"
 	"twok/internal/pair/agentreport"
 	"twok/internal/pair/failover"
@@ -75,7 +76,7 @@ func TestStep(t *testing.T) {
 	)
 	ends := func(start time.Time, second time.Duration) func(*View) {
 		return func(v *View) {
-			v.Credentials = append(v.Credentials, Credential{"x", start, epoch.Add(second * time.Second)})
+			v.Credentials = append(v.Credentials, certfile.Lifetime{Name: "x", Start: start, End: epoch.Add(second * time.Second)})
 		}
 	}
 	sas := ends(time.Time{}, day+50)

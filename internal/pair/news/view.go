@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"twok/internal/certfile"
 	"twok/internal/pair/agentreport"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/protection"
@@ -27,7 +28,7 @@ type View struct {
 
 	// Takeover is one by which this member has led alone since the last view, or zero.
 	Takeover    Takeover
-	Credentials []Credential
+	Credentials []certfile.Lifetime
 }
 
 // Protected says whether either member could take over (invariant 1).

@@ -18,7 +18,6 @@ import (
 	etcdapi "twok/internal/etcd/api"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
-	"twok/internal/pair/member"
 	"twok/internal/pair/preflight"
 	"twok/internal/pair/statefile"
 	pairtoken "twok/internal/pair/token"
@@ -265,7 +264,7 @@ func (p *Poller) readMembers(ctx context.Context, o *failover.Obs) error {
 		return err
 	}
 	ms := etcdapi.Listed(resp.Members)
-	if !o.SetMembers(member.Configuration(ms)) {
+	if !o.SetMembers(etcdapi.Configuration(ms)) {
 		return nil
 	}
 	o.Founded, o.InUse = p.learnFromOwnList(ms)

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"twok/internal/daemon"
+	"twok/internal/etcd/membership"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/member"
@@ -164,7 +165,7 @@ func (ins *Inspector) renewFinding(ctx context.Context, etcd etcdprocess.Process
 	files []snapfile.File) bool {
 	// The database gets a change a moment after etcd shows it.
 	db, dbErr := member.StoredMembership(ins.cfg().DataDir)
-	current := dbErr == nil && (in.voters.Count == 0 || failover.VotersOf(db.Members) == in.voters)
+	current := dbErr == nil && (in.voters.Count == 0 || membership.VotersOf(db.Members) == in.voters)
 	found, err := ins.agent.Raft().inspectRaft(ctx, etcd, in.running, in.next)
 	w := &ins.raft
 	w.mu.Lock()

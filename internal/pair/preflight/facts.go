@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"twok/internal/certfile"
 	etcdprocess "twok/internal/etcd/process"
 	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/pair/failover"
@@ -192,9 +193,8 @@ type Certificate struct {
 	Invalid   error  // it was seen, and the agent would refuse it for other reasons than its time
 	NotBefore time.Time
 	NotAfter  time.Time
-	// CANotAfter is when the CAs stop vouching for a served certificate; zero: not known.
-	CANotAfter  time.Time
-	CANotBefore time.Time // of the CA that ends then
+	// CA is the time for which the CAs vouch for a served certificate.
+	CA certfile.Lifetime
 }
 
 // Arbiter is the store and the record.

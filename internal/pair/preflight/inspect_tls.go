@@ -7,9 +7,9 @@ import (
 	"errors"
 	"net"
 	"net/url"
-	"slices"
 	"time"
 
+	"twok/internal/certfile"
 	"twok/internal/redact"
 )
 
@@ -143,7 +143,9 @@ func InspectServedCertificate(ctx context.Context, cfg *tls.Config, rawURL strin
 	if !now.Before(leaf.NotBefore) && !now.After(leaf.NotAfter) {
 		_, c.Invalid = leaf.Verify(options)
 	}
-	c.CANotBefore, c.CANotAfter = caLifetime(lastChains(leaf, options))
+	for _, chain := range lastChains(leaf, options) {
+		c.CA = c.CA.Or(certfile.OfChain("", chain[1:]))
+	}
 	return c
 }
 
@@ -158,19 +160,4 @@ func lastChains(leaf *x509.Certificate, options x509.VerifyOptions) [][]*x509.Ce
 		}
 		options.CurrentTime = invalid.Cert.NotAfter
 	}
-}
-
-// caLifetime ends when each chain has an expired CA. During a rotation one valid chain is enough.
-func caLifetime(chains [][]*x509.Certificate) (start, end time.Time) {
-	byExpiry := func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }
-	for _, chain := range chains {
-		if len(chain) == 1 { // it is self-signed
-			continue
-		}
-		if ca := slices.MinFunc(chain[1:], byExpiry); ca.NotAfter.After(end) {
-			start = ca.NotBefore
-			end = ca.NotAfter
-		}
-	}
-	return start, end
 }

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"twok/arbiter"
+	"twok/internal/certfile"
 	"twok/internal/connect"
 )
 
@@ -62,13 +63,7 @@ func Certificates(ctx context.Context, raw string) ([]*x509.Certificate, error) 
 	}
 	defer conn.Close() // nothing was written that could be lost
 	// During a rotation the old and the new CA are both trusted, and one valid chain is enough.
-	return slices.MaxFunc(chains,
-		func(a, b []*x509.Certificate) int { return expiry(a).Compare(expiry(b)) }), nil
-}
-
-// expiry is when the first certificate of a chain expires.
-func expiry(chain []*x509.Certificate) time.Time {
-	return slices.MinFunc(chain, func(a, b *x509.Certificate) int {
-		return a.NotAfter.Compare(b.NotAfter)
-	}).NotAfter
+	return slices.MaxFunc(chains, func(a, b []*x509.Certificate) int {
+		return certfile.OfChain("", a).End.Compare(certfile.OfChain("", b).End)
+	}), nil
 }

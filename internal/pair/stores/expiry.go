@@ -17,26 +17,20 @@ import (
 	"twok/internal/kube"
 )
 
-// Credential is something that opens a store until a known time.
-type Credential struct {
-	Name       string
-	Start, End time.Time // Start is zero if it is not known
-}
-
 // Credentials lists those for a store that name their own end. It reads files, and sends nothing.
 // It leaves out what cannot be read, because each read of the record reports that.
-func Credentials(raw string) []Credential {
+func Credentials(raw string) []certfile.Lifetime {
 	env := secrets{getenv: os.Getenv}
-	var all []Credential
+	var all []certfile.Lifetime
 	switch scheme, _, _ := strings.Cut(Normalize(raw), "://"); scheme {
 	case "http", "https": // Certificates returns the CA
 		own, _ := certfile.Certificates(env.getenv(envCert))
 		token, _ := env.secret(envToken, envTokenFile)
-		all = []Credential{clientCertificate(own), webToken(token)}
+		all = []certfile.Lifetime{clientCertificate(own), webToken(token)}
 	case "etcd":
 		own, _ := certfile.Certificates(env.getenv(envCert))
 		cas, _ := certfile.Certificates(env.getenv(envCA))
-		all = []Credential{clientCertificate(own), lastCA(cas)}
+		all = []certfile.Lifetime{clientCertificate(own), lastCA(cas)}
 	case "configmap":
 		all = kubeconfigCredentials()
 	case "azblob":
@@ -44,18 +38,18 @@ func Credentials(raw string) []Credential {
 		if azure, ok := r.(*azblob.Register); ok {
 			start, _ := azure.CredentialsStart()
 			end, _ := azure.CredentialsExpiry()
-			all = []Credential{{Name: "the arbiter's SAS", Start: start, End: end}}
+			all = []certfile.Lifetime{{Name: "the arbiter's SAS", Start: start, End: end}}
 		}
 	case "s3": // the SDK renews all others that expire
 		end, _ := time.Parse(time.RFC3339, env.getenv("AWS_CREDENTIAL_EXPIRATION"))
 		if env.anySet("AWS_SESSION_TOKEN") {
-			all = []Credential{{Name: "the arbiter's session token", End: end}}
+			all = []certfile.Lifetime{{Name: "the arbiter's session token", End: end}}
 		}
 	}
-	return slices.DeleteFunc(all, func(c Credential) bool { return c.End.IsZero() })
+	return slices.DeleteFunc(all, func(c certfile.Lifetime) bool { return c.End.IsZero() })
 }
 
-func kubeconfigCredentials() []Credential {
+func kubeconfigCredentials() []certfile.Lifetime {
 	access, err := kube.Load("")
 	if err != nil {
 		return nil
@@ -63,22 +57,17 @@ func kubeconfigCredentials() []Credential {
 	ownPEM, caPEM, token := access.Credentials()
 	own, _ := cert.ParseCertsPEM(ownPEM)
 	cas, _ := cert.ParseCertsPEM(caPEM)
-	return []Credential{clientCertificate(own), lastCA(cas), webToken(token)}
+	return []certfile.Lifetime{clientCertificate(own), lastCA(cas), webToken(token)}
 }
 
-func clientCertificate(chain []*x509.Certificate) Credential {
-	if len(chain) == 0 {
-		return Credential{}
-	}
-	return Credential{"the client certificate for the arbiter", chain[0].NotBefore, expiry(chain)}
+func clientCertificate(chain []*x509.Certificate) certfile.Lifetime {
+	return certfile.OfChain("the client certificate for the arbiter", chain)
 }
 
 // lastCA takes the one that ends last, because a file has the old CA too during a rotation.
-func lastCA(cas []*x509.Certificate) (last Credential) {
-	for _, ca := range cas {
-		if ca.NotAfter.After(last.End) {
-			last = Credential{"the arbiter's CA", ca.NotBefore, ca.NotAfter}
-		}
+func lastCA(cas []*x509.Certificate) (last certfile.Lifetime) {
+	for ca := range slices.Chunk(cas, 1) {
+		last = last.Or(certfile.OfChain("the arbiter's CA", ca))
 	}
 	return last
 }
@@ -88,10 +77,10 @@ func lastCA(cas []*x509.Certificate) (last Credential) {
 const renewedLifetime = 24 * time.Hour
 
 // webToken reads the times of a JSON Web Token. Any other token has none.
-func webToken(token string) Credential {
+func webToken(token string) certfile.Lifetime {
 	parts := strings.Split(token, ".")
 	if len(parts) != 3 {
-		return Credential{}
+		return certfile.Lifetime{}
 	}
 	var claims struct{ Iat, Nbf, Exp float64 }
 	payload, err := base64.RawURLEncoding.DecodeString(parts[1])
@@ -100,9 +89,9 @@ func webToken(token string) Credential {
 	}
 	start := cmp.Or(claims.Iat, claims.Nbf)
 	if err != nil || claims.Exp-start <= renewedLifetime.Seconds() {
-		return Credential{}
+		return certfile.Lifetime{}
 	}
-	c := Credential{Name: "the arbiter's token", End: time.Unix(int64(claims.Exp), 0)}
+	c := certfile.Lifetime{Name: "the arbiter's token", End: time.Unix(int64(claims.Exp), 0)}
 	if start != 0 {
 		c.Start = time.Unix(int64(start), 0)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"twok/internal/certfile"
 	"twok/testing/lab"
 )
 
@@ -54,7 +55,7 @@ current-context: x`, cert, key, file(token(1e7))))
 				t.Setenv(v[0], v[1])
 			}
 			got := Credentials(c.url)
-			isWrong := func(c Credential) bool { return !c.End.Equal(end) }
+			isWrong := func(c certfile.Lifetime) bool { return !c.End.Equal(end) }
 			if len(got) != c.want || slices.ContainsFunc(got, isWrong) {
 				t.Errorf("%v, want %d that end at %v", got, c.want, end)
 			}

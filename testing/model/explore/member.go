@@ -1,6 +1,9 @@
 package explore
 
-import "twok/internal/pair/failover"
+import (
+	"twok/internal/etcd/membership"
+	"twok/internal/pair/failover"
+)
 
 // list is a linearizable member list through the other member's client port.
 func (w *World) list(i int, l *failover.List) bool {
@@ -10,7 +13,7 @@ func (w *World) list(i int, l *failover.List) bool {
 		return false
 	}
 	c := w.conf(&w.Nodes[o], w.Nodes[o].Applied)
-	*l = failover.ListOf(c.members(&peers{}), w.Nodes[i].ID, urls[i])
+	*l = membership.ListOf(c.members(&peers{}), w.Nodes[i].ID, urls[i])
 	l.Leader, l.Cluster, l.Version = w.Nodes[ld].ID, cluster, w.Sites[i].version()
 	return true
 }

@@ -1,6 +1,9 @@
 package explore
 
-import "twok/internal/pair/failover"
+import (
+	"twok/internal/etcd/membership"
+	"twok/internal/pair/failover"
+)
 
 // stepDown is CheckQuorum.
 func (w *World) stepDown(i int) bool {
@@ -87,6 +90,6 @@ func (c *Conf) members(room *peers) []failover.ConfMember {
 	return room[:c.N]
 }
 
-func coreVoters(c Conf) failover.Voters { return failover.VotersOf(c.members(&peers{})) }
+func coreVoters(c Conf) failover.Voters { return membership.VotersOf(c.members(&peers{})) }
 
 var urls = [3][]string{{"http://a"}, {"http://b"}, {"http://c"}}

@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"twok/internal/etcd/membership"
 	"twok/internal/pair/failover"
 )
 
@@ -43,7 +44,7 @@ func (d *db) member(id uint64) (failover.ConfMember, bool) {
 func (d *db) gone(id uint64) bool { return slices.Contains(d.removed, id) }
 
 // voters sums up the applied configuration.
-func (d *db) voters() failover.Voters { return failover.VotersOf(d.members) }
+func (d *db) voters() failover.Voters { return membership.VotersOf(d.members) }
 
 // accept is etcd's ValidateConfigurationChange and what follows if it passes. The
 // slices are replaced, never changed: a db is copied by assignment.

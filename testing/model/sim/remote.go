@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"twok/arbiter"
+	"twok/internal/etcd/membership"
 	"twok/internal/pair/failover"
 )
 
@@ -166,7 +167,7 @@ func (a *agent) answered(j *job, n *node) bool {
 }
 
 func (a *agent) list(ms []failover.ConfMember, lead uint64) failover.List {
-	l := failover.ListOf(ms, a.s.disk.id, a.s.peerURLs(), a.s.former...)
+	l := membership.ListOf(ms, a.s.disk.id, a.s.peerURLs(), a.s.former...)
 	l.Unstarted = l.Unstarted && !slices.Contains(a.s.w.replaced, l.Leftover) // the model has no names
 	l.Leader, l.Cluster, l.Version = lead, clusterID, a.s.w.cfg.version()
 	return l
@@ -203,7 +204,7 @@ func (a *agent) sample(j *job) bool {
 }
 
 func pairOf(ms []failover.ConfMember) (p [2]uint64, ok bool) {
-	v := failover.VotersOf(ms)
+	v := membership.VotersOf(ms)
 	if v.Count != 2 || v.Learners != 0 {
 		return p, false
 	}

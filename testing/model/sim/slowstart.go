@@ -3,6 +3,7 @@ package sim
 import (
 	"math/rand/v2"
 
+	"twok/internal/etcd/membership"
 	"twok/internal/pair/failover"
 )
 
@@ -23,7 +24,7 @@ func (s *site) committedAlone() bool {
 			accept(&members, &removed, c)
 		}
 	}
-	v := failover.VotersOf(members)
+	v := membership.VotersOf(members)
 	return v.Count == 1 && v.IDs[0] == d.id
 }
 

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"twok/arbiter"
+	"twok/internal/etcd/membership"
 	"twok/internal/pair/failover"
 )
 
@@ -44,7 +45,7 @@ func (a *agent) completeStart(o *failover.Obs) {
 // isLone is what a starting agent finds in the data directory.
 func (a *agent) isLone() bool {
 	d := a.s.disk
-	v := failover.VotersOf(d.db.members)
+	v := membership.VotersOf(d.db.members)
 	mayLag := a.s.n == nil && a.own.Generation > d.db.token.Generation || d.fence != failover.None
 	return v.Count == 1 && v.IDs[0] == d.id || mayLag && a.data(0).Confs.Alone
 }

@@ -3,7 +3,8 @@
 //  1. Every package has a doc.go whose comment is its contract.
 //  2. No command imports another one's folder, and what is shared imports no command. Only
 //     internal/status, internal/install and cmd/twok know all four.
-//     internal/pair/failover imports the standard library, arbiter and nothing else.
+//     internal/pair/failover imports only the standard library, arbiter and
+//     internal/etcd/membership, for which the same holds. rejoin imports nothing of internal/pair.
 //  3. Stores, the packages below arbiter/, import of this module only arbiter, arbiter/internal, internal/connect,
 //     internal/kube and internal/textfile; their tests arbitertest and testing/lab as well. Tests and arbitertest may import
 //     internal/linkproxy.

@@ -93,7 +93,7 @@ func check(files []file) []string {
 			}
 			to, ours := strings.CutPrefix(imp, "twok/")
 			if !ours {
-				if f.dir == "internal/pair/failover" && !f.test() && strings.Contains(strings.Split(imp, "/")[0], ".") {
+				if isCore(f) && strings.Contains(strings.Split(imp, "/")[0], ".") {
 					say(f, "imports %s; the core imports the standard library and arbiter only", imp)
 				}
 				continue
@@ -108,8 +108,11 @@ func check(files []file) []string {
 			if under(to, "testing") && !under(f.dir, "testing") && !(f.test() && under(to, "testing/lab")) {
 				say(f, "imports %s from outside testing/", imp)
 			}
-			if f.dir == "internal/pair/failover" && !f.test() && to != "arbiter" {
+			if isCore(f) && to != "arbiter" && to != membership {
 				say(f, "imports %s; the core imports the standard library and arbiter only", imp)
+			}
+			if f.dir == "rejoin" && !f.test() && under(to, "internal/pair") {
+				say(f, "imports %s, which lies above it", imp)
 			}
 			if to == "internal/linkproxy" && (f.test() || f.dir == "arbiter/arbitertest" || f.dir == "testing/lab") {
 				continue
@@ -236,4 +239,10 @@ func TestLayoutDetectsViolations(t *testing.T) {
 			t.Errorf("%+v: %q, want %q", c.f, bad, c.want)
 		}
 	}
+}
+
+const membership = "internal/etcd/membership"
+
+func isCore(f file) bool {
+	return (f.dir == "internal/pair/failover" || f.dir == membership) && !f.test()
 }

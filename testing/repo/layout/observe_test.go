@@ -17,11 +17,11 @@ var readOnly = map[string]string{
 	"go.etcd.io/etcd/api/v3/etcdserverpb": "StatusResponse",
 	"go.etcd.io/etcd/client/v3":           "GetResponse MemberListResponse OpOption WithKeysOnly WithSerializable",
 	"twok/arbiter":                        "FormatID Record Version",
-	"twok/internal/etcd/api": "Alarms Denied Dialable First Leaderless Listed Member Minor NudgeKey " +
+	"twok/internal/etcd/api": "Alarms Configuration Denied Dialable First Leaderless Listed Member Minor NudgeKey " +
 		"RecordChanged SameMember Syncs WithRoots WrongScheme",
 	"twok/internal/etcd/process":     "Flags Next Process Reader Recaller Service StartID",
 	"twok/internal/pair/agentreport": "IsPreferredOver ReadLocal Report",
-	"twok/internal/pair/member": "Changes Configuration ErrBehind ErrBusy ErrHeld Held LastV2Request " +
+	"twok/internal/pair/member": "Changes ErrBehind ErrBusy ErrHeld Held LastV2Request " +
 		"OnlyEver PeekDir ReadServing Serving StoredMembers StoredMembership " +
 		"TokenInLog OlderVersion Fenced IdentifyWAL Origin ReadOrigin UsedSinceRestore WALIdentity",
 	"twok/internal/pair/probe":     "Report",
@@ -37,7 +37,7 @@ var readOnly = map[string]string{
 var harmless = []string{
 	"twok/internal/connect", "twok/internal/daemon", "twok/internal/clock", "twok/internal/daemon/check",
 	"twok/internal/pair/failover", "twok/internal/pair/preflight", "twok/internal/pair/raftconf",
-	"twok/internal/pair/vitals", "twok/internal/redact", "twok/internal/roundtrip",
+	"twok/internal/pair/vitals", "twok/internal/redact", "twok/internal/roundtrip", "twok/" + membership,
 }
 
 // logWriters are the methods that change a walsurgery.Log, which is the type for reading too.
@@ -55,7 +55,7 @@ func waysToWrite(f *ast.File) (ways []string) {
 		names, listed := readOnly[from]
 		mayWrite := under(from, "twok") || under(from, "go.etcd.io")
 		// These packages are not called like their folders, so their uses would be missed.
-		misnamed := imp.Name == nil && (name == "v3" || under(from, "twok/internal/etcd"))
+		misnamed := imp.Name == nil && (name == "v3" || listed && under(from, "twok/internal/etcd"))
 		switch {
 		case name == ".", misnamed:
 			ways = append(ways, "the import of "+from+" without a name")
