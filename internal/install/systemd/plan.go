@@ -24,7 +24,8 @@ type Plan struct {
 	DropIns  []File   // for other units
 	Dirs     []string // that the service writes; they are created if they are missing
 	Obsolete []string // files to remove
-	// Optional are files whose directory the sandbox can open only to a process that starts later.
+	// Optional are files in a directory that may not exist yet. ReadWritePaths covers it only if it
+	// existed when the process started, so a newer file needs a restart.
 	Optional []string
 	// Replaces are units that are stopped and disabled, in this order, before this one starts.
 	// Those of twok are removed.

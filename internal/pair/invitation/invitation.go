@@ -15,6 +15,7 @@ import (
 
 	"twok/internal/clock"
 	etcdapi "twok/internal/etcd/api"
+	"twok/internal/etcd/membership"
 	"twok/internal/paircert"
 	"twok/internal/textfile"
 )
@@ -101,7 +102,7 @@ func Answer(ctx context.Context, c *clientv3.Client, dir paircert.Directory, now
 	if err != nil {
 		return err
 	}
-	if voters(etcdapi.Listed(list.Members)) > 1 {
+	if membership.VotersOf(etcdapi.Configuration(etcdapi.Listed(list.Members))).Count > 1 {
 		return end(ctx, c, dir)
 	}
 	return p.answer(ctx, c)
@@ -112,15 +113,6 @@ func end(ctx context.Context, c *clientv3.Client, dir paircert.Directory) error 
 	removeErr := os.Remove(dir.Invitation())
 	_, err := c.Delete(ctx, Key)
 	return errors.Join(removeErr, err)
-}
-
-func voters(members []etcdapi.Member) (n int) {
-	for _, m := range members {
-		if !m.Learner {
-			n++
-		}
-	}
-	return n
 }
 
 func (p pending) answer(ctx context.Context, c clientv3.KV) error {
