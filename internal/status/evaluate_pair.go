@@ -99,12 +99,8 @@ func (ev *evaluation) evaluateArmed(pair []Member, leader string) {
 	}
 	ev.setOutlook("If the network partitions now, %s takes over. If its site is lost, %s does.",
 		pair[0], pair[1])
-	switch {
-	case pair[0].claimWait() == 0 || pair[1].claimWait() == 0:
+	if pair[0].claimWait() == 0 || pair[1].claimWait() == 0 {
 		ev.setOutlook("If the network partitions now, one of the members takes over. " +
-			"If one site is lost, the other one does.")
-	case slices.ContainsFunc(pair, Member.eitherFirst):
-		ev.setOutlook("If the network partitions now, the member that notices it first takes over. " +
 			"If one site is lost, the other one does.")
 	}
 	ev.Outlook += preferenceOf(pair, leader)
@@ -123,11 +119,6 @@ func (ev *evaluation) hasThirdVoter(leader string) bool {
 		return len(slices.DeleteFunc(slices.Clone(n.Members), isLearner)) > 2
 	}
 	return slices.ContainsFunc(ev.Members, func(m Member) bool { return m.says(failover.ThirdVoter) })
-}
-
-func (m Member) eitherFirst() bool {
-	report := m.agentReport()
-	return report != nil && report.EitherFirst
 }
 
 // claimWait is zero if the agent does not report it.

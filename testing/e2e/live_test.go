@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"twok/arbiter"
 	"twok/internal/daemon/check"
@@ -78,6 +79,38 @@ func TestLiveTakeover(t *testing.T) {
 			p.wholeAndAudited()
 		})
 	}
+}
+
+// With a long election timeout the agent has etcd step down, and does not wait for it. The former
+// leader may renew leases for two election timeouts, so the survivor renews them after that time.
+func TestLiveTakeoverBeforeEtcdNotices(t *testing.T) {
+	long(t)
+	const election = 4 * time.Second
+	p := start(t, "3.7", live, func(c *lab.Config) {
+		c.Timing = lab.Timing{Heartbeat: 100 * time.Millisecond, Election: election}
+		c.ClaimAfter = time.Second
+	})
+	p.MoveLeader("b")
+	c := p.Client("a")
+	lease, err := c.Grant(p.WaitContext(), 600)
+	p.Must(err)
+	p.wholeAndAudited()
+	p.Must(p.Site("b").Kill())
+	lost := time.Now()
+	p.WaitForWrite("a write by the survivor")
+	p.tookOver("a", "live", "setting")
+	if p.did("a", "send-step-down") == 0 {
+		t.Error("the agent has waited for etcd's election timeout")
+	}
+	lab.Until(p, "the lease outlasts what the former leader may have promised", func() bool {
+		asked := time.Now()
+		left, err := c.TimeToLive(p.WaitContext(), lease.ID)
+		p.Must(err)
+		expires := asked.Add(time.Duration(left.TTL+1) * time.Second) // etcd rounds down
+		return expires.After(lost.Add(2*election + 600*time.Second))
+	})
+	p.Must(p.Site("b").Start())
+	p.wholeAndAudited()
 }
 
 // An etcd that hangs or dies before any of the messages is restarted, and no second claim-after passes.

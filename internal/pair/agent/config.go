@@ -164,6 +164,10 @@ func (c Config) Default() Config {
 	return c
 }
 
+// minClaimAfter leaves time for a probe and a read to fail. It is less with an etcd whose election
+// timeout is less.
+const minClaimAfter = 500 * time.Millisecond
+
 // Validate checks a configuration after Default. It touches nothing.
 func (c Config) Validate() error {
 	var errs []error
@@ -183,9 +187,9 @@ func (c Config) Validate() error {
 	if c.Etcd == nil {
 		bad("no etcd")
 	}
-	if c.ClaimAfter < c.Election {
-		bad("claim-after is %v: it must be at least etcd's election timeout (%v), because etcd needs "+
-			"that long to detect a lost site", c.ClaimAfter, c.Election)
+	if least := min(minClaimAfter, c.Election); c.ClaimAfter < least {
+		bad("claim-after is %v: it must be at least %v, because the agent needs that long to detect a "+
+			"lost site", c.ClaimAfter, least)
 	}
 	if c.HeadStart < 0 || c.HeadStart > c.ClaimAfter {
 		bad("head-start is %v: it must be between 0 and claim-after (%v)", c.HeadStart, c.ClaimAfter)
@@ -218,7 +222,9 @@ func (c Config) Params() failover.Params {
 		ClaimAfter: ticks(c.ClaimAfter), HeadStart: uint32((c.HeadStart + c.Tick - 1) / c.Tick),
 		ElectionTimeout: ticks(c.Election), RestartAfter: ticks(2 * time.Second),
 		RestartStagger: ticks(15 * time.Second),
-		RecordIdle:     ticks(c.RecordIdle), RecordAlone: ticks(c.RecordAlone),
+		// After a cut of 2 s, TCP sends again at 3 s, and an election takes up to 2 s.
+		HealTime:   ticks(5 * min(c.Election, time.Second)),
+		RecordIdle: ticks(c.RecordIdle), RecordAlone: ticks(c.RecordAlone),
 		RecordBusy:      ticks(c.RecordBusy),
 		ListInterval:    ticks(min(max(c.ClaimAfter/20, 50*time.Millisecond), 250*time.Millisecond)),
 		ConfirmInterval: ticks(time.Minute), TokenRenewAfter: ticks(c.TokenInterval), TokenMinEntries: 16,

@@ -112,7 +112,7 @@ func (a *Agent) perform(ctx context.Context, act failover.Action, e *failover.Ev
 		if act.Live {
 			return a.readDataLive(act, e)
 		}
-	case failover.SendVote, failover.SendRemoval, failover.SendCommit:
+	case failover.SendVote, failover.SendRemoval, failover.SendCommit, failover.SendStepDown:
 		return a.sendMessage(ctx, act, e)
 	case failover.Compare:
 		timeout = compareTimeout

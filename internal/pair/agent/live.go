@@ -76,6 +76,9 @@ func (a *Agent) sendMessage(ctx context.Context, act failover.Action, e *failove
 		a.log.Info("appending through the running etcd", zap.Stringer("plan", a.live.plan))
 	}
 	saved, err := a.sendToSameProcess(ctx, act)
+	if err == nil && act.Kind == failover.SendStepDown {
+		a.poller.SetSteppedDown()
+	}
 	if err == nil && act.Kind == failover.SendCommit && saved.Commit >= act.After.Index {
 		a.beginCampaign(campaign{owner: a.live.sender.Owner, term: act.Term,
 			removed: a.live.plan.Remove[0], tail: a.live.sender.Tail, process: a.live.process})

@@ -200,6 +200,9 @@ func (l *loop) step(e failover.Event) []failover.Action {
 	if needsRecordRead(&l.state, &next) {
 		a.poller.RequestRecordRead()
 	}
+	if next.LastTakeover != l.state.LastTakeover {
+		go a.outlastFormerLeader(l.actionCtx)
+	}
 	l.state = next
 	a.starts.afterStep(e, &l.state, time.Now())
 	if canClosePrereadLog(&l.state) {

@@ -27,6 +27,7 @@ var withheld = map[failover.ActionKind]string{
 	failover.Swap:               "write the record",
 	failover.Stop:               "stop etcd",
 	failover.Append:             "write the WAL",
+	failover.SendStepDown:       "have etcd forget its leader",
 	failover.SendVote:           "ask etcd for its vote",
 	failover.SendRemoval:        "have etcd append the other member's removal",
 	failover.SendCommit:         "have etcd commit that removal",

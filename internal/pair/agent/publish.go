@@ -16,7 +16,6 @@ import (
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/news"
-	"twok/internal/pair/preflight"
 	"twok/internal/pair/statefile"
 	pairtoken "twok/internal/pair/token"
 	"twok/walsurgery"
@@ -85,7 +84,6 @@ func (a *Agent) nextStatus(s *failover.State, p etcdprocess.Process, now time.Ti
 		st.show(a.markStuck(st.facts.verdict(), &st.facts, s, now))
 	}
 	st.Weight = cfg.Weight
-	st.EitherFirst = preflight.EitherFirst(cfg.ClaimAfter, cfg.Election)
 	st.Takeover = failover.Takeover{Live: cfg.Live}.Way()
 	return st
 }

@@ -52,7 +52,7 @@ func (s Status) Report() agentreport.Report {
 	r := agentreport.Report{Armed: s.Armed, Reason: s.Reason, Remedy: s.Remedy, Role: s.Role,
 		Mode: s.Mode, Arbiter: s.Arbiter, Generation: s.Generation, Checks: []agentreport.Check{},
 		Version: s.Version, BinaryReplaced: s.BinaryReplaced, Notified: s.notified,
-		Weight: s.Weight, EitherFirst: s.EitherFirst, LastTakeover: s.LastTakeover, Stuck: s.Stuck,
+		Weight: s.Weight, LastTakeover: s.LastTakeover, Stuck: s.Stuck,
 		Impaired: s.Impaired, Paused: s.Paused, Drain: s.Drain, LostWrites: s.LostWrites,
 		Notifications: s.Notifications, ClaimWaitMS: s.ClaimWaitMS}
 	for _, c := range s.Checks {

@@ -44,9 +44,7 @@ type Status struct {
 	Mode        string     `json:"mode"`     // off, observe, enforce
 	Settings    string     `json:"settings"` // what is wrong with a changed setting, or empty
 
-	Weight int `json:"weight"`
-	// EitherFirst: see agentreport.Report.
-	EitherFirst  bool                 `json:"either_first,omitempty"`
+	Weight       int                  `json:"weight"`
 	ClaimWaitMS  int64                `json:"claim_wait_ms,omitempty"` // likewise
 	Impaired     bool                 `json:"impaired,omitempty"`      // likewise
 	Takeover     string               `json:"takeover"`                // the setting: restart or live
@@ -102,7 +100,7 @@ type EtcdStatus struct {
 func (s Status) differs(o Status) bool {
 	return s.Armed != o.Armed || s.Unprotected != o.Unprotected || s.Reason != o.Reason ||
 		s.Role != o.Role || s.Generation != o.Generation || s.Weight != o.Weight ||
-		s.Stuck.Is() != o.Stuck.Is() || s.EitherFirst != o.EitherFirst ||
+		s.Stuck.Is() != o.Stuck.Is() ||
 		s.Paused != o.Paused || s.Drain != o.Drain || s.Slow.Cause != o.Slow.Cause
 }
 

@@ -40,9 +40,6 @@ type Report struct {
 	// so that the other agent need not. It is not in /health.
 	Notified bool `json:"notified,omitempty"`
 
-	// EitherFirst says that etcd may notice a partition only after claim-after. Then the head start
-	// does not decide who takes over.
-	EitherFirst bool `json:"either_first,omitempty"`
 	// ClaimWaitMS is how long the agent would wait now before it claims. The lower one goes first.
 	ClaimWaitMS int64 `json:"claim_wait_ms,omitempty"`
 	// Impaired says that this member would let the other one claim first (P20).

@@ -79,6 +79,9 @@ const (
 	SendRemoval
 	// SendCommit has it commit After, and then lead.
 	SendCommit
+	// SendStepDown has the local etcd enter Term, in the name of Candidate, and so forget a leader
+	// that it still names (P30). Answer: MessageSaved.
+	SendStepDown
 
 	// RepairRaft gives the next start of etcd the voters of the member list, unless a running etcd has
 	// other ones (P33). Answer: RaftRepaired.
@@ -121,6 +124,7 @@ var actionTable = [numActions]struct {
 	SendVote:           {"send-vote", MessageSaved, true},
 	SendRemoval:        {"send-removal", MessageSaved, true},
 	SendCommit:         {"send-commit", MessageSaved, true},
+	SendStepDown:       {"send-step-down", MessageSaved, true},
 	RepairRaft:         {"repair-raft", RaftRepaired, true},
 	Halt:               {"halt", Halted, true},
 	Evict:              {"evict", Halted, true},
@@ -168,7 +172,7 @@ type Action struct {
 	Index      uint64          // ReadData: the index whose term is asked for
 	Remove     [MaxRemove]uint64
 	FormerIDs  uint8  // Append with ID: how many of Remove come before the addition
-	Term       uint64 // Append and the three messages: the term of the appended entries
+	Term       uint64 // Append and the messages: the term of the appended entries
 	Forced     bool   // Append: of a forced claim, so in force in one step or not at all (P18)
 	Empty      bool   // Release: etcd may start on an empty data directory
 	Halted     bool   // Release: a person has stopped etcd, so the agent must not start it
@@ -185,7 +189,7 @@ type Action struct {
 	Live      bool             // ReadData
 	Fallback  Fallback         // Append: for the post-mortem
 	After     arbiter.Position // SendVote, SendRemoval, SendCommit
-	Candidate uint64           // SendVote
+	Candidate uint64           // SendVote, SendStepDown
 }
 
 // EventKind is what happened.

@@ -28,7 +28,7 @@ func (f Flapping) after(last, o *Obs, ticks uint32, p Params) Flapping {
 			f.Downtime += f.unnoticed(o)
 		}
 		f.Outages = min(max(f.Outages, 1), p.FlapThreshold) // a count may begin within an outage
-		limit := max(2*(p.ClaimAfter+p.HeadStart), p.longestWait(o)+p.liveGrace())
+		limit := max(2*(p.ClaimAfter+p.HeadStart), p.longestWait(o))
 		f.Downtime = min(f.Downtime+ticks, limit)
 	case f.Downtime <= ticks:
 		return Flapping{}
@@ -54,12 +54,12 @@ func (s *State) flaps() bool {
 	return s.Outages > 0 && (s.Outages >= s.P.FlapThreshold || s.Obs.LossyLink)
 }
 
-// LacksQuorum says whether the local etcd runs and can commit nothing. Either it says that it has
-// no leader, or the pair flaps and has stalled again, which etcd notices only after an election
-// timeout or two.
+// LacksQuorum says whether the local etcd runs and can commit nothing. It notices that only after
+// an election timeout or two. So a stall counts too, if the pair flaps, or the other member has
+// been silent for half of claim-after (P22).
 func (s *State) LacksQuorum() bool {
-	o := &s.Obs
-	return o.Etcd == EtcdNoLeader || o.Etcd == EtcdHasLeader && o.Stalled && s.flaps()
+	suspect := s.flaps() || 2*s.PeerLost >= max(s.P.ClaimAfter, 1)
+	return s.Obs.Etcd == EtcdNoLeader || s.Obs.isOutage() && suspect
 }
 
 // HasQuorum says whether the local etcd names a leader, and nothing speaks against that.

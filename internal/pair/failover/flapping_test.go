@@ -46,15 +46,15 @@ func TestStallCountsFromItsBeginning(t *testing.T) {
 }
 
 // A long outage is forgotten after twice claim-after and the head start. But the count must reach
-// the longest wait of a claim, with the time that a live one gives etcd to report the outage.
+// the longest wait of a claim.
 func TestDowntimeIsBounded(t *testing.T) {
 	for name, c := range map[string]struct {
 		obs  Obs
 		want uint32
 	}{
 		"a sound member":  {Obs{Etcd: EtcdNoLeader}, 28},
-		"an impaired one": {Obs{Etcd: EtcdNoLeader, Impaired: true}, 32},
-		"a slow arbiter":  {Obs{Etcd: EtcdNoLeader, ArbiterDelay: 20}, 42},
+		"an impaired one": {Obs{Etcd: EtcdNoLeader, Impaired: true}, 28},
+		"a slow arbiter":  {Obs{Etcd: EtcdNoLeader, ArbiterDelay: 20}, 38},
 	} {
 		same(t, name, Flapping{}.after(&c.obs, &c.obs, 1000, testParams).Downtime, c.want)
 	}
@@ -81,4 +81,27 @@ func TestStallOfAFlappingPair(t *testing.T) {
 		same(t, name+": lacks a quorum", s.LacksQuorum(), c.lacks)
 		same(t, name+": the time that counts", s.flappedFor(), c.counted)
 	}
+}
+
+// A claim does not wait until etcd notices that its leader is gone. Rules: P22.
+func TestStallBesideASilentMember(t *testing.T) {
+	s := State{P: testParams, View: View{Obs: Obs{Etcd: EtcdHasLeader, Stalled: true}}}
+	s.PeerLost = testParams.ClaimAfter / 2
+	vary(t, s, func(s State) bool { return s.LacksQuorum() }, []variant[bool]{
+		{"silent for half of claim-after", unchanged, true},
+		{"for less", func(s *State) { s.PeerLost-- }, false},
+		{"the pair works all the same", func(s *State) { s.Obs.Stalled = false }, false},
+	})
+}
+
+// A short claim-after concerns only a member that is silent. Rules: P20.
+func TestHealedPairHasItsTime(t *testing.T) {
+	s := representative(Leaderless)
+	s.P.HealTime = 3 * s.P.ClaimAfter
+	s.PeerLost, s.NoLeader = 0, s.P.HealTime+s.P.HeadStart-1
+	vary(t, s, asking(func(m *machine) bool { return m.claimIsDue(0) }), []variant[bool]{
+		{"the other member answers", unchanged, false},
+		{"that time is over", func(s *State) { s.NoLeader++ }, true},
+		{"it is silent", func(s *State) { s.PeerLost = s.P.ClaimAfter }, true},
+	})
 }

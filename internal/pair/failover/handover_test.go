@@ -55,9 +55,8 @@ func TestClaimIsDue(t *testing.T) {
 	}{
 		"the former leader":                 {50, 0, 4, 50, 10},
 		"the follower, with a slow arbiter": {50, 1, 4, 56, 10},
-		"two election timeouts":             {20, 0, 0, 20, 10},
-		"one and a half":                    {15, 0, 0, 15, 5},
-		"one: as soon as etcd says so":      {10, 1, 0, 12, 0},
+		"a third of claim-after":            {20, 0, 0, 20, 6},
+		"less than an election timeout":     {6, 1, 0, 8, 2},
 		"an election has two timeouts":      {10, 0, 0, 0, 22},
 	} {
 		due := func(peerLost, noLeader uint32) bool {

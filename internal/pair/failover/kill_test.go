@@ -29,6 +29,7 @@ func TestKilledAtEveryAction(t *testing.T) {
 							}
 						}
 						s.live = k.Reply() == MessageSaved
+						s.unaware = k == SendStepDown
 						killed := false
 						kill := func() {
 							i := slices.IndexFunc(s.queue, func(a Action) bool { return a.Kind == k })

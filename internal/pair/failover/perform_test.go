@@ -184,7 +184,7 @@ func (s *site) carry(a Action, e *Event) {
 			}
 			d.was, d.commit, d.behind = d.commit, len(d.log), len(d.log)-d.commit
 		}
-	case SendVote, SendRemoval, SendCommit:
+	case SendVote, SendRemoval, SendCommit, SendStepDown:
 		s.receive(a, e)
 	case Undo:
 		e.Outcome = Failed
@@ -277,6 +277,8 @@ func (s *site) receive(a Action, e *Event) {
 		return
 	}
 	switch {
+	case a.Kind == SendStepDown:
+		d.term = max(d.term, a.Term)
 	case a.Kind == SendVote && d.term < a.Term && s.obs().Etcd == EtcdNoLeader:
 		d.term = a.Term
 		d.vote = a.Candidate

@@ -13,7 +13,7 @@ type Operation uint32
 
 // The operations, in the order of the table in docs/design/rules.md.
 const (
-	ToStopForClaim  Operation = 1 << iota // etcd is stopped for a claim (P7)
+	ToStopForClaim  Operation = 1 << iota // etcd is stopped, or steps down, for a claim (P7, P30)
 	ToRunOrder                            // the same for an operator's forced claim (P18)
 	ToFinishClaim                         // the same for a live claim that etcd does not answer (P30)
 	ToClaim                               // any claim is made (Eligible asks more)
@@ -44,7 +44,7 @@ const (
 		ToRejoin | ToNoteRaft
 )
 
-var operationNames = [...]string{"stop etcd for a claim", "carry out a forced claim",
+var operationNames = [...]string{"interrupt etcd for a claim", "carry out a forced claim",
 	"stop etcd to finish a live claim", "claim", "make a regular claim",
 	"give a claim back", "be armed", "serve alone", "rejoin", "be promoted",
 	"write the token", "write the Raft note", "restart etcd after a partition",

@@ -73,7 +73,7 @@ func TestRefusedOperations(t *testing.T) {
 		}
 		same(t, c.why.String(), got, c.want)
 	}
-	same(t, "the names of operations", (ToStopForClaim | ToRejoin).String(), "stop etcd for a claim, rejoin")
+	same(t, "the names of operations", (ToStopForClaim | ToRejoin).String(), "interrupt etcd for a claim, rejoin")
 	same(t, "rows for the documents", len(Refusals()), len(refusals))
 }
 

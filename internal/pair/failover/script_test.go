@@ -248,8 +248,8 @@ func (w *world) command(cmd string, as []string) error {
 		s.untried = s.etcd.start
 	case "blind":
 		s.blind = arg(1) == "on"
-	case "live": // --takeover live
-		s.live = true
+	case "live": // --takeover live; unaware: with a long election timeout
+		s.live, s.unaware = true, arg(1) == "unaware"
 	case "unseen":
 		s.unseen = arg(1) == "on"
 	case "supervise": // the agent starts, and keeps etcd down until it has checked the data

@@ -15,6 +15,9 @@ type Params struct {
 	HeadStart uint32
 	// ElectionTimeout is one election timeout of etcd.
 	ElectionTimeout uint32 `json:"Election"`
+	// HealTime is how long a pair may need for a leader because of a cut that is over by then. So a
+	// shorter ClaimAfter concerns only a member that is silent.
+	HealTime uint32
 	// RestartAfter is how long the other member must answer again, while there is still no leader,
 	// before the member with the lower ID restarts its etcd. The other one waits RestartStagger
 	// longer. See streamsAreStuck.

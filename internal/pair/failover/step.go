@@ -264,6 +264,8 @@ func (m *machine) onSiteReply(kind ActionKind) {
 		m.onAppended()
 	case SendVote, SendRemoval, SendCommit:
 		m.onMessageSaved(kind)
+	case SendStepDown:
+		m.onSteppedDown()
 	case Undo:
 		m.onUndone()
 	case Release:

@@ -129,12 +129,7 @@ func (m *machine) decideClaim() {
 		m.abortSection(DiskFull)
 		return
 	}
-	if s.Live() && s.Obs.Etcd == EtcdHasLeader {
-		m.endLive(NoLeader)
-		return
-	}
-	if why := s.whyNotLive(ground); s.Live() && why != NoFallback {
-		m.fallBack(why)
+	if s.Live() && !m.mayClaimLive(ground) {
 		return
 	}
 	why := "no leader"

@@ -97,8 +97,8 @@ func (m *machine) stopForClaim(section Section, op Operation) bool {
 
 // claimIsDue says whether this agent has waited long enough. The time runs from the last contact
 // with the other member and not from the lost leader, so that both agents count from the same
-// moment. A pair that merely elects does not claim: while the other member answers, an election has
-// two election timeouts at least.
+// moment. A pair that merely elects does not claim: while the other member answers, it has
+// maxLeaderless.
 func (m *machine) claimIsDue(headStarts uint32) bool {
 	s, p := &m.s, m.s.P
 	if s.Obs.PlannedStop {
@@ -107,8 +107,7 @@ func (m *machine) claimIsDue(headStarts uint32) bool {
 		return false
 	}
 	wait := m.claimWait(headStarts)
-	minNoLeader := min(p.ElectionTimeout, p.ClaimAfter-min(p.ElectionTimeout, p.ClaimAfter))
-	peerIsLost := s.PeerLost >= wait && s.NoLeader >= minNoLeader
+	peerIsLost := s.PeerLost >= wait && s.NoLeader >= min(p.ElectionTimeout, p.ClaimAfter/3)
 	wait = m.outageWait(headStarts)
 	return peerIsLost || s.NoLeader >= max(wait, p.maxLeaderless()+p.HeadStart) ||
 		s.flappedFor() >= wait
@@ -163,7 +162,7 @@ func (p Params) longestHeadStart(o *Obs) uint32 { return 2*p.HeadStart + o.Arbit
 func (o *Obs) isOlderEtcd() bool { return o.Version != 0 && o.Version < o.PeerVersion }
 
 // maxLeaderless is how long a pair whose members reach each other may be without a leader.
-func (p Params) maxLeaderless() uint32 { return max(p.ClaimAfter, 2*p.ElectionTimeout) }
+func (p Params) maxLeaderless() uint32 { return max(p.ClaimAfter, 2*p.ElectionTimeout, p.HealTime) }
 
 // headStarts is how many head starts this agent waits before it claims. In a pair of two minor
 // versions of etcd the older one's agent waits for none, because the older etcd cannot rejoin a

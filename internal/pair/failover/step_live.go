@@ -12,9 +12,7 @@ func (m *machine) beginLive() bool {
 	switch {
 	case !s.P.Live || s.Fallback != NoFallback:
 		return false
-	case o.Etcd == EtcdHasLeader && s.Downtime < m.outageWait(m.headStarts())+s.P.liveGrace():
-		return true
-	case o.Etcd == EtcdHasLeader, o.Voters.Count == 0:
+	case o.Voters.Count == 0:
 		s.Fallback = FallbackSilent
 		return false
 	case !o.LiveTested:
@@ -35,17 +33,40 @@ func (m *machine) unreadableLive() bool {
 	return d.whyUnusable() != None || d.Member != m.self()
 }
 
-// whyNotLive returns why a claim that the data allow has to restart etcd, or NoFallback.
-func (s *State) whyNotLive(ground Ground) Fallback {
+// mayClaimLive says whether a claim that the data allow is made now, beside the running etcd.
+// Otherwise it ends the claim, or has etcd step down first: an etcd that names a leader ignores a
+// request for its vote, and one that leads keeps appending to the log that was evaluated.
+func (m *machine) mayClaimLive(ground Ground) bool {
+	s, o := &m.s, &m.s.Obs
 	switch {
-	case s.Obs.Voters.Count == 0: // it may be dead, and only a claim with a restart can be given back
-		return FallbackSilent
+	case o.Etcd == EtcdHasLeader && (!o.Stalled || s.Phase != Deciding):
+		m.endLive(NoLeader)
+	case o.Voters.Count == 0: // it may be dead, and only a claim with a restart can be given back
+		m.fallBack(FallbackSilent)
 	case ground == ByForce:
-		return FallbackForced
+		m.fallBack(FallbackForced)
 	case s.Data.Confs.AnyAlone || s.Data.Confs.Remove[1] != 0: // the append is not just one removal
-		return FallbackMembers
+		m.fallBack(FallbackMembers)
+	case o.Etcd != EtcdHasLeader:
+		return true
+	case s.SwapWhy != None: // if the claim failed too, the pair would have lost its leader in vain
+		m.abortSection(s.SwapWhy)
+	case !m.emit(Action{Kind: SendStepDown, For: ToStopForClaim, Term: s.liveFork().Term,
+		Candidate: m.e.FreshID}):
+		m.abortSection(m.refusal(ToStopForClaim))
 	}
-	return NoFallback
+	return false
+}
+
+// onSteppedDown has the data read again, because the term is another one, and the log may be too.
+func (m *machine) onSteppedDown() {
+	s := &m.s
+	if m.e.Outcome != Done {
+		m.fallBack(FallbackNotSaved)
+		return
+	}
+	s.Obs.SetStatus(s.Obs.Member, s.Obs.Cluster, 0)
+	m.onRecordDeciding()
 }
 
 // fallBack ends a live claim. If a claim is still due at the next tick, it restarts etcd.
@@ -78,10 +99,6 @@ func (m *machine) send(message Action) {
 
 // livePause is the time between two live claims. It is short, because they disturb nobody (P30).
 func (p Params) livePause() uint32 { return max(p.MinRun/8, 1) }
-
-// liveGrace is how long a live claim that is due by P26 waits for etcd to notice that it has no
-// leader. Until then etcd ignores a request for its vote.
-func (p Params) liveGrace() uint32 { return 2 * p.ElectionTimeout }
 
 // liveFork is the place of the removal.
 func (s *State) liveFork() arbiter.Position {

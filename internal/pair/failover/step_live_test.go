@@ -34,24 +34,57 @@ func TestLiveClaimKeepsTheSiteSlotFree(t *testing.T) {
 	})
 }
 
-// An etcd that still names a leader ignores a request for its vote.
-func TestLiveClaimWaitsForEtcdToLoseItsLeader(t *testing.T) {
-	type begun struct {
-		live     bool
-		phase    Phase
-		fallback Fallback
-	}
-	begin := func(m *machine) begun {
-		live := m.beginLive()
-		return begun{live, m.s.Phase, m.s.Fallback}
-	}
-	base := dueLiveClaim()
-	base.Obs.Etcd = EtcdHasLeader
-	limit := base.P.ClaimAfter + base.P.HeadStart + 2*base.P.ElectionTimeout
-	vary(t, base, asking(begin), []variant[begun]{
-		{"within the grace", func(s *State) { s.Downtime = limit - 1 }, begun{true, Leaderless, NoFallback}},
-		{"after it", func(s *State) { s.Downtime = limit }, begun{false, Leaderless, FallbackSilent}},
+// stalledLive has read its data beside an etcd that names a leader, and commits nothing.
+func stalledLive(p Phase) State {
+	s := liveIn(p)
+	s.Candidate = 0
+	s.Obs.Etcd, s.Obs.Leader, s.Obs.Stalled = EtcdHasLeader, idB, true
+	return s
+}
+
+// Rules: P30.
+func TestEtcdStepsDownOnlyForAClaimThatFollows(t *testing.T) {
+	vary(t, stalledLive(Deciding), afterData, []variant[ending]{
+		{"a claim is allowed", unchanged, ends(Deciding, None, SendStepDown)},
+		{"the pair works again", func(s *State) { s.Obs.Stalled = false }, ends(Leaderless, NoLeader)},
+		{"it is paused", func(s *State) { s.Rec.Pause = true }, ends(Leaderless, Paused)},
+		{"the other member has won", lostToB, ends(Leaderless, NamedOther)},
+		{"the data allow no claim", func(s *State) { s.Data.TokenIndex = 0 },
+			ends(Leaderless, LogCompacted)},
+		{"a check bars the member", func(s *State) { s.Obs.BarringCheck = "disk" },
+			ends(Leaderless, Barred)},
+		{"the store loses writes", func(s *State) { s.SwapWhy = WriteFailed },
+			ends(Leaderless, WriteFailed)},
 	})
+
+	s := stalledLive(Deciding)
+	_, actions := replied(s, ReadData, Event{Outcome: Done, Data: s.Data, FreshID: idC})
+	same(t, "the message", actions[0],
+		Action{Kind: SendStepDown, For: ToStopForClaim, Term: s.Data.Term + 1, Candidate: idC})
+}
+
+// The claim that is sent again has to name the same term as the first one, which may still arrive.
+func TestEtcdDoesNotStepDownAfterTheSwap(t *testing.T) {
+	s := stalledLive(Claiming)
+	s.StopVer = s.RecordVersion
+	same(t, "the step", afterRead(s), ends(Leaderless, NoLeader))
+}
+
+func TestDataAreReadAgainAfterTheStepDown(t *testing.T) {
+	s := stalledLive(Deciding)
+	s.FreshRead = true
+	next, actions := replied(s, SendStepDown, Event{Outcome: Done})
+	same(t, "the step", endingOf(next, actions), ends(Deciding, None, ReadData))
+	next.SiteAction = NoAction
+	same(t, "the next one", afterData(next), ends(Claiming, None, Swap))
+
+	next, actions = replied(s, SendStepDown, Event{Outcome: Failed})
+	same(t, "if etcd does not save it", endingOf(next, actions), ends(Leaderless, NoLeader))
+	same(t, "the fallback", next.Fallback, FallbackNotSaved)
+
+	message := Action{Kind: SendStepDown, Term: 6}
+	same(t, "a longer log is no answer", RaftState{Term: 5, Commit: 9}.Answers(message), false)
+	same(t, "the term is one", RaftState{Term: 6}.Answers(message), true)
 }
 
 func TestLiveClaimYieldsToALeader(t *testing.T) {

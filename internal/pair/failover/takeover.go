@@ -20,11 +20,10 @@ const (
 
 // fallbackTexts has the names of /health and the metrics, and their meaning.
 var fallbackTexts = [numFallbacks]struct{ name, meaning string }{
-	NoFallback:      {"setting", "as set by --takeover"},
-	FallbackForced:  {"forced-claim", "a forced claim always restarts etcd"},
-	FallbackVersion: {"etcd-version", "the live takeover is not tested on this version of etcd"},
-	FallbackSilent: {"etcd-silent",
-		"etcd did not report on its client port that it has no leader"},
+	NoFallback:         {"setting", "as set by --takeover"},
+	FallbackForced:     {"forced-claim", "a forced claim always restarts etcd"},
+	FallbackVersion:    {"etcd-version", "the live takeover is not tested on this version of etcd"},
+	FallbackSilent:     {"etcd-silent", "etcd did not respond on its client port"},
 	FallbackData:       {"data-unreadable", "the data could not be read while etcd was running"},
 	FallbackMembers:    {"membership-change", "the log has a learner, or an unfinished removal"},
 	FallbackNotSaved:   {"message-not-saved", "etcd did not save one of the agent's messages"},
@@ -61,6 +60,8 @@ type RaftState struct {
 // its result, or something that rules it out. Whether that is the right result, the core decides.
 func (r RaftState) Answers(message Action) bool {
 	switch message.Kind {
+	case SendStepDown:
+		return r.Term >= message.Term
 	case SendVote:
 		return r.Term >= message.Term || r.Last != message.After
 	case SendRemoval:

@@ -83,6 +83,15 @@ func (m *machine) advanceTimers() {
 	s.followStart(&before)
 	s.RaftPast = s.RaftPast.after(&o)
 	switch {
+	case o.Contact:
+		if s.PeerLost >= 5*p.RestartAfter {
+			s.PeerBack = p.RestartAfter // restart etcd at once: TCP's back-off is long by now
+		}
+		s.PeerLost = 0
+	case o.Etcd != EtcdUnreachable || m.hasOrder(): // an order needs no running etcd (P18)
+		s.PeerLost = up(s.PeerLost, p.ClaimAfter+p.longestHeadStart(&o)+p.handicap(&o))
+	}
+	switch {
 	case s.HasQuorum():
 		s.NoLeader = 0
 		s.PeerGone = false
@@ -98,15 +107,6 @@ func (m *machine) advanceTimers() {
 		if o.Contact {
 			s.NoLeader = 0 // the pair may have a leader
 		}
-	}
-	switch {
-	case o.Contact:
-		if s.PeerLost >= 5*p.RestartAfter {
-			s.PeerBack = p.RestartAfter // restart etcd at once: TCP's back-off is long by now
-		}
-		s.PeerLost = 0
-	case o.Etcd != EtcdUnreachable || m.hasOrder(): // an order needs no running etcd (P18)
-		s.PeerLost = up(s.PeerLost, p.ClaimAfter+p.longestHeadStart(&o)+p.handicap(&o))
 	}
 	if s.HasQuorum() && !o.Learner { // a learner keeps naming a dead leader
 		s.PeerLost = min(s.PeerLost, 4*p.ElectionTimeout) // a leader without contact steps down by then

@@ -105,7 +105,7 @@ func walk(seed int64, quiet, force bool) (*world, []string) {
 		}
 	}
 	if seed%3 == 0 {
-		do("live a")
+		do("live a unaware")
 		do("live b")
 	}
 	// Some walks begin in the middle of a return.
@@ -119,7 +119,7 @@ func walk(seed int64, quiet, force bool) (*world, []string) {
 	kinds := []string{"read-record", "swap", "stop", "append", "release", "look-at-list", "remove-learner", "add-learner",
 		"rewrite", "compare", "promote", "sample", "write-token", "preflight", "restart", "take-lead", "remove-voter", "repair-raft"}
 	if seed%3 == 0 {
-		kinds = append(kinds, "send-vote", "send-removal", "send-commit")
+		kinds = append(kinds, "send-vote", "send-removal", "send-commit", "send-step-down")
 	}
 	hows := []string{"fail", "lose", "nothing"}
 	for range 60 {

@@ -116,6 +116,7 @@ type site struct {
 	removed   bool // its own hand-over has removed it
 	restarted bool // after a hand-over
 	live      bool // --takeover live
+	unaware   bool // its etcd names a silent leader until it gets a new term
 
 	queue []Action
 	held  map[ActionKind]bool
@@ -456,6 +457,10 @@ func (s *site) obs() Obs {
 	}
 	if ms, _ := e.conf(e.commit); (o.Etcd == EtcdHasLeader || s.live) && !o.Learner { // a learner refuses to show its list
 		o.SetMembers(ms)
+	}
+	if s.unaware && o.Etcd == EtcdNoLeader && !o.PeerReachable && e.term == e.last().Term {
+		o.SetStatus(e.id, clusterID, o.PeerID)
+		o.Stalled = true
 	}
 	o.LiveTested = s.live
 	return o

@@ -13,6 +13,9 @@ import (
 // sender, where they are lost. This way they wait, and succeed when the member leads.
 const noLeader = 0
 
+// campaignTransfer marks a request for a vote that Raft heeds although it knows a leader.
+const campaignTransfer = "CampaignTransfer"
+
 // Message is what an action of a live append sends to the member.
 func Message(act failover.Action, member uint64) (*raftpb.Message, error) {
 	m := &raftpb.Message{Type: raftpb.MsgApp.Enum(), From: proto.Uint64(noLeader), To: &member,
@@ -24,6 +27,12 @@ func Message(act failover.Action, member uint64) (*raftpb.Message, error) {
 		// The candidate has the log that was evaluated, so Raft itself refuses if the log has grown.
 		m.Type = raftpb.MsgVote.Enum()
 		m.From = &act.Candidate
+	case failover.SendStepDown:
+		// To Raft this is a candidate with an empty log, which gets no vote. So whenever it arrives, it
+		// can only raise the term.
+		m.Type = raftpb.MsgVote.Enum()
+		m.From = &act.Candidate
+		m.Context = []byte(campaignTransfer)
 	case failover.SendRemoval:
 		// The same bytes as in an offline append.
 		removal, err := proto.Marshal(&raftpb.ConfChange{Id: proto.Uint64(0),

@@ -29,8 +29,8 @@ type Poller struct {
 	mu sync.Mutex // guards the fields down to other
 	// obs is the latest observation. TakeObservation adds the fields below to it.
 	obs failover.Obs
-	// epoch grows when the agent itself changes the member ID or the token. A poll that began in an
-	// earlier epoch is dropped, because it would bring the old value back.
+	// epoch grows when the agent itself changes the member ID, the token or the term. A poll that
+	// began in an earlier epoch is dropped, because it would bring the old value back.
 	epoch int
 	// contact says that the other member has answered since the last tick. The core counts claim-after
 	// from the last tick that had it.
@@ -104,6 +104,17 @@ func (p *Poller) SetToken(t failover.Token) {
 	defer p.mu.Unlock()
 	p.epoch++
 	p.obs.SetToken(t)
+}
+
+// SetSteppedDown notes that etcd has just been made to forget its leader. A poll that began earlier
+// is dropped, because it would name that leader again.
+func (p *Poller) SetSteppedDown() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.epoch++
+	if p.obs.Etcd == failover.EtcdHasLeader {
+		p.obs.SetStatus(p.obs.Member, p.obs.Cluster, 0)
+	}
 }
 
 // TakeObservation returns the latest observation, and whether the record is to be read now. That

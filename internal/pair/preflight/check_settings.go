@@ -41,10 +41,6 @@ func SettingsResult(s AgentSettings) check.Result {
 	return r
 }
 
-// EitherFirst says whether chance decides which member takes over in a partition. Each etcd needs
-// one to two election timeouts to notice it, and its agent does not claim before that.
-func EitherFirst(claimAfter, election time.Duration) bool { return claimAfter < 2*election }
-
 func checkTiming(f *Facts) check.Result {
 	s := f.Settings
 	p := f.Process
@@ -52,9 +48,6 @@ func checkTiming(f *Facts) check.Result {
 	switch {
 	case s.ClaimAfter <= 0:
 		return unchecked("", "not checked: claim-after is not known")
-	case p.FlagsErr == nil && s.ClaimAfter < p.Flags.Election:
-		return refuse("", "claim-after is %v, but etcd's election timeout is %v: etcd needs that long "+
-			"to detect a lost site", s.ClaimAfter, p.Flags.Election)
 	case p.FlagsErr == nil && s.Election < p.Flags.Election:
 		return warn("set --election-timeout to etcd's value, or omit it in supervise mode",
 			"the agent assumes an election timeout of %v, but etcd has %v", s.Election, p.Flags.Election)
@@ -65,10 +58,6 @@ func checkTiming(f *Facts) check.Result {
 		return warn(trips.remedy()+", or use a nearer store",
 			"claim-after %v%s: a short partition would stop etcd for longer than it lasts",
 			s.ClaimAfter, trips)
-	case s.Weight != 0 && EitherFirst(s.ClaimAfter, s.Election):
-		return warn(fmt.Sprintf("lower etcd's election timeout, or raise --claim-after to %v on "+
-			"both members", 2*s.Election), "claim-after %v, election timeout %v: the member with the "+
-			"lower weight may notice a partition first, and take over", s.ClaimAfter, s.Election)
 	case f.Arbiter.Report.Throttled > 0 && f.Arbiter.Report.WriteInterval == 0: // else it is paced
 		return warn("use a store with a higher limit", "the store limits the rate of requests, and "+
 			"throttled %d of the probe's requests: a failover may wait for it", f.Arbiter.Report.Throttled)

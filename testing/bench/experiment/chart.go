@@ -17,9 +17,8 @@ const (
 type bar struct{ label, colour string }
 
 var bars = map[string]bar{
-	"pair":         {"a pair, with a restart", "#fde7a1"},
-	"pair-live":    {"a pair, live", "#c2dcfb"},
-	"pair-live-1s": {"a pair, live after 1 s", "#b7e4c0"},
+	"pair":         {"a pair, as installed", "#c2dcfb"},
+	"pair-restart": {"a pair, with a restart", "#fde7a1"},
 	"three":        {"three plain members", "#dde1e6"},
 }
 
@@ -28,7 +27,8 @@ func DowntimeChart(s Summary) (string, error) {
 	var cells []Cell
 	longest := 0.0
 	for _, c := range s.Of("distant") {
-		if strings.HasPrefix(c.Case, "cities-") && c.Runs > 0 {
+		words := strings.SplitN(c.Case, "-", 3)
+		if words[0] == "cities" && bars[words[2]] != (bar{}) && c.Runs > 0 {
 			cells = append(cells, c)
 			longest = max(longest, math.Ceil(c.Values["failover"].P50))
 		}

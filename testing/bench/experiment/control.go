@@ -51,6 +51,9 @@ func sicknesses() []sickness {
 		{"card20-both", cluster.LossySite(network.Loss20), cities},
 		{"link20-both", cluster.LossyLink(network.Loss20), cities},
 		// Ordinary conditions, in which only a reboot may cost a takeover or the protection.
+		{"stall2s-leader", cluster.Stalls(2 * time.Second), cities},
+		{"stall2s-follower", cluster.Stalls(2 * time.Second), cities},
+		{"cut2s-follower", cluster.Cuts(2 * time.Second), cities},
 		{"full-leader", cluster.FullLink(8), thin},
 		{"full-both", cluster.FullLink(8), thin},
 		{"queue-leader", cluster.FullLink(1), bloated},
@@ -107,10 +110,13 @@ func runControl(ctx context.Context, s *Session, _ int) error {
 		o.Members = 3
 	case "released":
 		o.Twok = s.Program(Released)
-		fallthrough
+		o.AgentFlags = []string{"--claim-after", "5s"} // as its installer chose
 	case "twok":
+		o.AgentFlags = shipped
+	}
+	if o.AgentFlags != nil {
 		o.Mode = "supervise"
-		o.AgentFlags = append([]string{"--claim-after", "5s", "--hold-down", "5s"}, agentDefaults...)
+		o.AgentFlags = slices.Concat(o.AgentFlags, agentDefaults, []string{"--hold-down", "5s"})
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -22,10 +23,12 @@ func distant() Experiment {
 	return Experiment{
 		Name:  "distant",
 		About: "the leader's site is lost and comes back, and the leader is restarted: a pair and three members, by links and keys",
-		// A pair's name may go on with --takeover, and then with --claim-after.
-		Cases: []string{"cities-0-pair", "cities-0-pair-live", "cities-0-three",
-			"cities-300000-pair", "cities-300000-pair-live", "cities-300000-pair-live-1s", "cities-300000-three",
-			"cities-900000-pair", "cities-900000-pair-live", "cities-900000-three",
+		Cases: []string{"cities-0-pair", "cities-0-three",
+			"cities-300000-pair", "cities-300000-pair-restart", "cities-300000-three",
+			"cities-900000-pair", "cities-900000-pair-restart", "cities-900000-three",
+			"cities-0-pair-slow", "cities-0-three-slow",
+			"cities-0-pair-follower", "cities-0-three-follower",
+			"1ms-0-pair-500ms", "1ms-0-three", "1ms-0-pair-500ms-follower",
 			"far-0-pair", "far-0-three", "lossy-0-pair", "lossy-0-three"},
 		Namespaces: true,
 		DataSet:    true,
@@ -46,38 +49,59 @@ func distant() Experiment {
 	}
 }
 
-// distantPair has the agents' shipped settings. The name begins with the links and the keys.
-func distantPair(name string) (o cluster.Options, rest []string, err error) {
-	f := strings.Split(name, "-")
-	if len(f) < 3 {
-		return o, nil, fmt.Errorf("case %q does not begin with LINKS-KEYS-", name)
+// shipped are the settings that the installers choose.
+var shipped = []string{"--takeover", "live", "--claim-after", "3s"}
+
+// distantCase is a case's name, LINKS-KEYS-pair or LINKS-KEYS-three, and the words that follow.
+type distantCase struct {
+	cluster.Options
+	way      string // of a pair's takeover
+	follower bool   // a follower's site is lost, and not the leader's
+	wiped    bool   // it loses its disk too
+}
+
+func parseDistant(name string) (d distantCase, err error) {
+	words := strings.Split(name, "-")
+	if len(words) < 3 {
+		return d, fmt.Errorf("case %q does not begin with LINKS-KEYS-", name)
 	}
-	o = cluster.Options{Links: f[0], TLS: true, Mode: "supervise",
-		AgentFlags: append([]string{"--claim-after", "5s", "--on-stop", "hand-over"}, agentDefaults...)}
-	o.Keys, err = strconv.Atoi(f[1])
-	return o, f[2:], err
+	d.Options = cluster.Options{Links: words[0], TLS: true}
+	for _, word := range words[2:] {
+		switch word {
+		case "pair":
+			d.Mode, d.way = "supervise", "live"
+			d.AgentFlags = slices.Concat(shipped, agentDefaults, []string{"--on-stop", "hand-over"})
+		case "three":
+			d.Members = 3
+		case "restart":
+			d.way = word
+			d.AgentFlags = append(d.AgentFlags, "--takeover", word)
+		case "slow": // as Kubespray sets them
+			d.EtcdFlags = []string{"--election-timeout", "5000", "--heartbeat-interval", "250"}
+		case "follower":
+			d.follower = true
+		case "wiped":
+			d.wiped = true
+		case "bbr":
+			d.BBR = true
+		default:
+			d.AgentFlags = append(d.AgentFlags, "--claim-after", word)
+		}
+	}
+	d.Keys, err = strconv.Atoi(words[1])
+	return d, err
 }
 
 func runDistant(ctx context.Context, s *Session, n int) error {
-	o, rest, err := distantPair(s.Case)
+	d, err := parseDistant(s.Case)
 	if err != nil {
 		return err
 	}
-	if rest[0] == "three" {
-		o = cluster.Options{Links: o.Links, Keys: o.Keys, TLS: true, Members: 3}
-	}
-	for i, value := range rest[1:] {
-		o.AgentFlags = append(o.AgentFlags, []string{"--takeover", "--claim-after"}[i], value)
-	}
-	way := ""
-	if len(rest) > 1 {
-		way = rest[1]
-	}
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(5+3*n)*time.Minute)
 	defer cancel()
-	return s.withCluster(ctx, o, true, func(c *cluster.Cluster, _ string) error {
+	return s.withCluster(ctx, d.Options, true, func(c *cluster.Cluster, _ string) error {
 		for range n {
-			values, err := loseAndRestart(ctx, c, way)
+			values, err := d.loseAndRestart(ctx, c)
 			if err == nil {
 				err = s.Add(values, nil)
 			}
@@ -89,16 +113,19 @@ func runDistant(ctx context.Context, s *Session, n int) error {
 	})
 }
 
-// loseAndRestart fails if a way is given, and the takeover went another one.
-func loseAndRestart(ctx context.Context, c *cluster.Cluster, way string) (map[string]float64, error) {
+func (d distantCase) loseAndRestart(ctx context.Context,
+	c *cluster.Cluster) (map[string]float64, error) {
 	v := map[string]float64{}
 	for _, planned := range []bool{false, true} {
-		leader, err := leaderInACity(ctx, c)
+		lost, err := leaderInACity(ctx, c)
 		if err != nil {
 			return nil, err
 		}
-		site := c.Site(leader)
-		w, err := startGapWriter(ctx, c, lab.Other(leader))
+		if d.follower {
+			lost = lab.Other(lost)
+		}
+		site := c.Site(lost)
+		w, err := startGapWriter(ctx, c, lab.Other(lost))
 		if err != nil {
 			return nil, err
 		}
@@ -113,14 +140,17 @@ func loseAndRestart(ctx context.Context, c *cluster.Cluster, way string) (map[st
 		if err := w.written(ctx); err != nil {
 			return nil, err
 		}
+		if err := w.written(ctx); err != nil { // the first one may have been committed before
+			return nil, err
+		}
 		away := w.takeGap()
-		if way != "" && !planned {
-			if err := checkWay(ctx, c, lab.Other(leader), way); err != nil {
+		if d.way != "" && !planned {
+			if err := checkWay(ctx, c, lab.Other(lost), d.way); err != nil {
 				return nil, err
 			}
 		}
 		started := time.Now()
-		if err := errors.Join(site.Start(), voting(ctx, c, leader)); err != nil {
+		if err := errors.Join(site.Start(), voting(ctx, c, lost)); err != nil {
 			return nil, err
 		}
 		back := time.Since(started)
@@ -140,6 +170,15 @@ func loseAndRestart(ctx context.Context, c *cluster.Cluster, way string) (map[st
 		}
 	}
 	return v, nil
+}
+
+// checkWay fails if the last takeover went another way.
+func checkWay(ctx context.Context, c *cluster.Cluster, survivor, way string) error {
+	h, err := c.Site(survivor).Health(ctx)
+	if err == nil && h.LastTakeover.Way != way {
+		return fmt.Errorf("%s took over by %+v, and not by %s", survivor, h.LastTakeover, way)
+	}
+	return err
 }
 
 // leaderInACity returns the leader. If that is at the third place, it first transfers leadership to

@@ -5,10 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"twok/arbiter"
+	"twok/testing/chaos/history"
 	"twok/testing/lab"
 	"twok/testing/lab/cluster"
 )
@@ -17,16 +21,17 @@ import (
 func distantRejoin() Experiment {
 	return Experiment{
 		Name:  "distant-rejoin",
-		About: "a member rejoins after a partition, by links, keys, the kB that it missed, and whether it has its disk; bbr is with its disk and that congestion control",
-		Cases: []string{"cities-0-600-kept", "far-0-600-kept", "lossy-0-600-kept", "lossy-0-600-bbr",
-			"cities-300000-600-kept", "cities-900000-600-kept", "cities-300000-0-wiped", "cities-900000-0-wiped"},
+		About: "a member comes back after a partition in which it has missed 600 kB: by links and keys",
+		Cases: []string{"cities-0-pair", "cities-0-three", "cities-300000-pair", "cities-300000-three",
+			"cities-900000-pair", "cities-900000-three", "far-0-pair", "far-0-three",
+			"lossy-0-pair", "lossy-0-pair-bbr", "lossy-0-three", "cities-300000-pair-wiped"},
 		Namespaces: true,
 		DataSet:    true,
 		Batch:      10,
 		Programs:   []Program{Twok},
 		Run:        runDistantRejoin,
 		Table: func(s Summary) string {
-			table := "| Links, keys, kB missed, disk | etcd | Runs | Partition → first write | Link healed → whole | Traffic " +
+			table := "| Links, keys | etcd | Runs | Partition → first write | Link healed → whole | Traffic " +
 				"| The survivor's longest gap |\n|---|---|---|---|---|---|---|\n"
 			for _, c := range s.Of("distant-rejoin") {
 				v := c.Values
@@ -39,20 +44,15 @@ func distantRejoin() Experiment {
 }
 
 func runDistantRejoin(ctx context.Context, s *Session, n int) error {
-	o, rest, err := distantPair(s.Case)
+	d, err := parseDistant(s.Case)
 	if err != nil {
 		return err
 	}
-	missed, err := strconv.Atoi(rest[0])
-	if err != nil {
-		return err
-	}
-	o.BBR = rest[len(rest)-1] == "bbr"
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(5+5*n)*time.Minute)
 	defer cancel()
-	return s.withCluster(ctx, o, true, func(c *cluster.Cluster, _ string) error {
+	return s.withCluster(ctx, d.Options, true, func(c *cluster.Cluster, _ string) error {
 		for range n {
-			values, err := partitionAndRejoin(ctx, c, missed, rest[len(rest)-1] == "wiped")
+			values, err := d.partitionAndRejoin(ctx, c)
 			if err == nil {
 				err = s.Add(values, nil)
 			}
@@ -64,47 +64,53 @@ func runDistantRejoin(ctx context.Context, s *Session, n int) error {
 	})
 }
 
-func partitionAndRejoin(ctx context.Context, c *cluster.Cluster, missedKB int, wiped bool) (map[string]float64, error) {
-	before, err := c.WaitWhole(ctx, nil)
+// missedKB is what is written during a partition, in writes of 1 kB.
+const missedKB = 600
+
+// partitionAndRejoin cuts the follower's site off from the other members.
+func (d distantCase) partitionAndRejoin(ctx context.Context,
+	c *cluster.Cluster) (map[string]float64, error) {
+	survivor, err := leaderInACity(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	if err := c.CutLink(); err != nil {
-		return nil, err
-	}
-	cut := time.Now()
-	survivor, err := survivorOf(ctx, c.Cluster)
+	loser := lab.Other(survivor)
+	claims, err := c.Claims()
 	if err != nil {
 		return nil, err
 	}
-	v := map[string]float64{"failover": time.Since(cut).Seconds()}
-	cl, err := c.Site(survivor).Client()
-	if err != nil {
-		return nil, err
-	}
-	defer cl.Close()
-	prefix := "/missed/" + arbiter.NewID() + "/"
-	for i := range missedKB {
-		if err := fill(ctx, cl, prefix+strconv.Itoa(i), 1, 1000); err != nil {
-			return nil, err
-		}
-	}
-	if loser := c.Site(lab.Other(survivor)); wiped {
-		if err := errors.Join(loser.Kill(), os.RemoveAll(loser.DataDir), loser.Start()); err != nil {
-			return nil, err
-		}
-	}
+	before := won(claims)
 	w, err := startGapWriter(ctx, c, survivor)
 	if err != nil {
 		return nil, err
 	}
 	defer w.Stop()
-	if err := errors.Join(c.Count(), c.HealLink()); err != nil {
+	for _, other := range c.Members() {
+		if other != loser {
+			err = errors.Join(err, c.Partition(loser, other))
+		}
+	}
+	cut := time.Now()
+	err = errors.Join(err, sleepUntil(ctx, cut.Add(time.Second)), w.written(ctx))
+	if err != nil {
 		return nil, err
 	}
+	v := map[string]float64{"failover": w.takeGap().Seconds()}
+	if err := writeMissed(ctx, c.Site(survivor)); err != nil {
+		return nil, err
+	}
+	if site := c.Site(loser); d.wiped {
+		if err := errors.Join(site.Kill(), os.RemoveAll(site.DataDir), site.Start()); err != nil {
+			return nil, err
+		}
+	}
+	// TCP's back-off grows with the partition, so each one lasts equally long.
+	if err := errors.Join(sleepUntil(ctx, cut.Add(8*time.Second)), c.Count(), c.HealAll()); err != nil {
+		return nil, err
+	}
+	w.takeGap()
 	healed := time.Now()
-	after, err := c.WaitWhole(ctx, nil)
-	if err != nil {
+	if err := voting(ctx, c, loser); err != nil {
 		return nil, err
 	}
 	v["whole"] = time.Since(healed).Seconds()
@@ -115,8 +121,29 @@ func partitionAndRejoin(ctx context.Context, c *cluster.Cluster, missedKB int, w
 	}
 	v["bytes"] = float64(there + back)
 	v["gap"] = w.takeGap().Seconds()
-	if after.Generation != before.Generation+1 {
-		return nil, fmt.Errorf("one partition led from generation %d to %d", before.Generation, after.Generation)
+	after, err := c.Claims()
+	if err == nil && d.way != "" && won(after) != before+1 {
+		err = fmt.Errorf("one partition has cost %d takeovers", won(after)-before)
 	}
-	return v, w.audit(ctx, c, v)
+	return v, errors.Join(err, w.audit(ctx, c, v))
+}
+
+func won(claims []history.Claim) int {
+	return len(slices.DeleteFunc(slices.Clone(claims), func(c history.Claim) bool { return !c.Won }))
+}
+
+// writeMissed has many writes in flight, because three members need a round trip for each.
+func writeMissed(ctx context.Context, at *lab.Site) error {
+	cl, err := at.Client()
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	prefix := "/missed/" + arbiter.NewID() + "/"
+	var g errgroup.Group
+	g.SetLimit(100)
+	for i := range missedKB {
+		g.Go(func() error { return fill(ctx, cl, prefix+strconv.Itoa(i), 1, 1000) })
+	}
+	return g.Wait()
 }

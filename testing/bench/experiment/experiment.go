@@ -35,7 +35,7 @@ type Experiment struct {
 // All is the registry, in the order of the document.
 func All() []Experiment {
 	return []Experiment{cuts(), commitLag(), promotionHole(), baselines(), floor(), handOver(),
-		returnCost(), distant(), distantRejoin(), takeover(), control(), steadyState(), rest(),
+		returnCost(), distant(), distantRejoin(), control(), steadyState(), rest(),
 		memory()}
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"twok/testing/lab"
+	"twok/testing/lab/cluster"
 )
 
 // The failpoints, as internal/failpoint and the declaring packages name them.
@@ -21,7 +22,8 @@ const (
 		agent/swap-claim/before agent/swap-claim/after agent/append/before agent/append/after agent/release/before agent/release/after
 		agent/campaign/alone agent/campaign/ready agent/sample/before agent/sample/after
 		wal/append/begin wal/append/hardstate wal/append/entries wal/append/synced wal/repair/copied wal/repair/cut`
-	liveSteps = `agent/read-data/before agent/read-data/after agent/swap-claim/before agent/swap-claim/after
+	liveSteps = `agent/send-step-down/before agent/send-step-down/after
+		agent/read-data/before agent/read-data/after agent/swap-claim/before agent/swap-claim/after
 		agent/send-vote/before agent/send-vote/after agent/send-removal/before agent/send-removal/after
 		agent/send-commit/before agent/send-commit/after agent/campaign/alone agent/campaign/ready`
 	rejoinSteps = `agent/read-record/before agent/read-record/after agent/look-at-list/before agent/look-at-list/after
@@ -72,6 +74,9 @@ func steps() (all []Fault) {
 			case part.name == "live": // the link may heal before the claim is made
 				f.Needs.Takeover = Live
 				f.Claims = 0
+				if strings.Contains(point, "step-down") {
+					f.Prepare = slowTimers
+				}
 			case part.name == "wake": // by the lower member ID, whoever led; nobody can claim
 				f.Roles = []string{Pair}
 				f.Claims = 0
@@ -94,6 +99,11 @@ func steps() (all []Fault) {
 		}
 	}
 	return all
+}
+
+// slowTimers has claim-after end before etcd notices that its leader is gone.
+func slowTimers(o *cluster.Options) {
+	o.EtcdFlags = append(o.EtcdFlags, "--election-timeout", "5000")
 }
 
 // onlyForLeader says whether this failpoint is only reached if the target leads.

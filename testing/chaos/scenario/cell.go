@@ -123,6 +123,7 @@ var defaultFaults = []string{
 	"store-lies-probe", "store-lies-split", "store-lies-stale",
 	"F7", "F23", "F9", "F14", "F17", "F18", "F21", "F3", "quota", "F24", "wiped", "store-mute", "drain", // F23 with a supervising agent: with another parent it takes half a minute
 	"hand-over", "step-hand-over-remove-voter-before", "stop-on-loss", "crash-loop", "far", "store-late",
+	"step-live-send-step-down-after",
 	"step-live-send-vote-before", "step-live-send-removal-before", "step-live-send-commit-before",
 	"front-swallows", "past-cut", "past-grown", "front-blocks", "past-site-loss", "front-caches",
 	"power-takeover-all-xfs", "power-rejoin-site-ext4", "power-hand-over-all-ext4",

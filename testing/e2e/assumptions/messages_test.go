@@ -306,3 +306,35 @@ func TestMessagesOfTheCheck(t *testing.T) {
 }
 
 var probeLine = regexp.MustCompile(`.*(MsgHeartbeatResp.* from 0 |no progress available for 0).*`)
+
+// A leader and a follower forget their leader at once and vote for nobody, so that the three
+// messages need not wait for the election timeout. An outdated term changes nothing.
+func TestMessagesMakeAMemberStepDown(t *testing.T) {
+	eachRelease(t, func(t *testing.T, release string) {
+		for _, leader := range lab.Sites {
+			s := startWithWrites(t, release, steadyLeader)
+			s.MoveLeader(leader)
+			s.Audit() // both have saved the election
+			s.prepare()
+			stepDown := failover.Action{Kind: failover.SendStepDown, Candidate: candidate + 1}
+			for _, stepDown.Term = range []uint64{s.fork.Term - 2, s.fork.Term - 1} {
+				_, err := s.trySend(stepDown)
+				s.Must(err)
+			}
+			s.Audit()
+			if st := s.Status("a"); st.Leader != s.ID(leader) || st.RaftTerm != s.fork.Term-1 {
+				t.Fatalf("outdated messages have disturbed the pair: %+v", st)
+			}
+
+			s.CutLink()
+			stepDown.Term = s.fork.Term
+			saved, err := s.sender.Send(s.WaitContext(), stepDown)
+			if err != nil || saved.Term != stepDown.Term || saved.Vote != 0 {
+				t.Fatalf("while %s leads, a has saved %+v, %v", leader, saved, err)
+			}
+			s.prepare()
+			s.send(s.messages[:]...)
+			s.leadsAlone()
+		}
+	})
+}

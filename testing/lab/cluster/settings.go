@@ -21,7 +21,7 @@ func (c *Cluster) shortestClaimAfter() time.Duration {
 		return 20 * time.Second // their own default
 	}
 	if c.distant() {
-		return 5 * time.Second // as shipped
+		return 3 * time.Second // as shipped
 	}
 	return 800 * time.Millisecond
 }

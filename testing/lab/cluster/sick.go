@@ -97,6 +97,35 @@ func Starved(seed uint64) Ailment {
 	}
 }
 
+// hiccupsApart lets a pair get over one short fault before the next.
+const hiccupsApart = 9 * time.Second
+
+// Stalls has etcd stand still for so long, every few seconds.
+func Stalls(length time.Duration) Ailment {
+	return func(ctx context.Context, c *Cluster, site string) error {
+		return c.eachEtcd(ctx, site, func(pid int) error {
+			stopErr := syscall.Kill(pid, syscall.SIGSTOP)
+			sleep(ctx, length)
+			defer sleep(ctx, hiccupsApart)
+			return errors.Join(stopErr, syscall.Kill(pid, syscall.SIGCONT))
+		})
+	}
+}
+
+// Cuts drops all packets between a and b for so long, every few seconds.
+func Cuts(length time.Duration) Ailment {
+	return func(ctx context.Context, c *Cluster, _ string) error {
+		for ; ctx.Err() == nil; sleep(ctx, hiccupsApart) {
+			cutErr := c.CutLink()
+			sleep(ctx, length)
+			if err := errors.Join(cutErr, c.HealLink()); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
 // LossyLink drops packets between a and b. Its cure heals every cut.
 func LossyLink(loss network.Kind) Ailment {
 	return func(ctx context.Context, c *Cluster, site string) error {

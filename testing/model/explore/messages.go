@@ -8,8 +8,8 @@ import (
 // candidate is the ID in whose name agents ask for a vote. The model has no use for a fresh one.
 const candidate = 0xca
 
-// messageNames are the messages of a live append, in the order of Site.Sent.
-var messageNames = [3]string{"vote", "removal", "commit"}
+// messageNames are the messages of a live claim, in the order of Site.Sent.
+var messageNames = [4]string{"vote", "removal", "commit", "step-down"}
 
 // goLive gives an agent --takeover live.
 func (w *World) goLive(i int) bool {
@@ -20,6 +20,21 @@ func (w *World) goLive(i int) bool {
 	return changed
 }
 
+// tickStalled is a tick at which the agent finds that its etcd names a leader, and commits nothing.
+// That may be wrong.
+func (w *World) tickStalled(i int) bool {
+	obs := w.obs(i)
+	if obs.Etcd != failover.EtcdHasLeader || obs.Voters.Count != 2 || !w.Sites[i].Live {
+		return false
+	}
+	obs.Stalled = true
+	obs.LiveTested = true
+	obs.PeerReachable = false
+	obs.Contact = false
+	w.tickWith(i, obs)
+	return true
+}
+
 // sendMessage sends a message of a live append (P31). It arrives now, unless it is Later, and may
 // arrive any number of times after that. Lose: the agent does not see its result.
 func (w *World) sendMessage(i int, a *failover.Action, how How, e *failover.Event) bool {
@@ -27,7 +42,7 @@ func (w *World) sendMessage(i int, a *failover.Action, how How, e *failover.Even
 	if how != OK && how != Lose && how != Later {
 		return false
 	}
-	if !s.Won && !w.Off.any() {
+	if !s.Won && !w.Off.any() && a.Kind != failover.SendStepDown {
 		w.violate("S5", "%s sends a message without its own swap in this claim (P31)", w.name(i))
 		return true
 	}
@@ -78,6 +93,9 @@ func (w *World) receive(i int, a *failover.Action) (voted bool) {
 	newTerm := term > n.Term
 	n.Term = term
 	n.Leader = false
+	if a.Kind == failover.SendStepDown {
+		return false
+	}
 	prev := int(a.After.Index)
 	if a.Kind == failover.SendVote {
 		index, last := n.last()

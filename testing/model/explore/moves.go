@@ -61,13 +61,14 @@ const (
 	Prefer   // agent A ticks, and finds that the other member has the higher weight
 	Removed  // agent A ticks, and finds that its hand-over has removed its member
 	Crashing // agent A ticks, and finds that its learner keeps exiting
+	Stalled  // agent A ticks, and finds that its etcd names a leader in vain
 	numOps
 )
 
 var opNames = [numOps]string{"cut", "heal", "far-cut", "far-heal", "elect", "lead", "elect-lost", "step-down", "send", "send-all", "rep", "apply",
 	"persist", "restart", "compact", "sync", "put", "learn", "run", "tick", "do", "go", "deliver", "die", "forget", "break", "mend", "replace", "due", "late-swap", "late-token",
 	"add-third", "drop-third", "drop-other", "drain", "drop-drained", "undrain", "hand-over", "copy", "rollback", "lose-last", "live", "repeat",
-	"etcd36", "check", "stale", "prefer", "removed", "crashing"}
+	"etcd36", "check", "stale", "prefer", "removed", "crashing", "stalled"}
 
 // Move is one step of the environment or of an agent.
 type Move struct {
@@ -393,6 +394,8 @@ func (w *World) apply(m Move, a, b int) bool {
 		return w.tickHandedOver(a)
 	case Crashing:
 		return w.tickCrashing(a)
+	case Stalled:
+		return w.tickStalled(a)
 	case Repeat:
 		return w.repeat(a, b)
 	case LoseLast:

@@ -310,6 +310,8 @@ func (w *World) may(m Move) bool {
 		return w.Sites[m.A].Runs36
 	case Crashing:
 		return w.Sites[m.A].S.Phase == failover.CatchingUp
+	case Stalled:
+		return w.Sites[m.A].Live
 	case Removed:
 		return w.Rec.HandOver
 	case Go:

@@ -41,6 +41,8 @@ var seeds = []struct{ name, from, moves string }{
 	{"live-removal", "live-won", "do a site ok; do a site ok"},
 	// b has won, and a still takes itself for the leader.
 	{"live-follower", "whole", "live a; live b; cut; run b; tick b; do b arbiter ok; do b site ok; do b arbiter ok; do b arbiter ok"},
+	// a still takes itself for the leader, and its agent is about to have it step down.
+	{"live-stalled", "whole", "live a; live b; cut; stalled a; stalled a; do a arbiter ok; do a site ok"},
 	// Both run 3.6, and a's agent knows nothing of Raft's voters. a has started with a Raft that does not count b.
 	{"lone", "whole", "etcd36 a; etcd36 b; check b; run b; run b; run a; stale a; restart a fresh"},
 	// Both run 3.6 and have their notes, and a's next start would not count b.

@@ -31,6 +31,7 @@ func TestSeeds(t *testing.T) {
 			"live": {failover.Leaderless, failover.Following}, "live-decided": {failover.Claiming, failover.Following},
 			"live-won": {failover.Appending, failover.Following}, "live-removal": {failover.Rechecking, failover.Following},
 			"live-follower": {failover.Leading, failover.Appending},
+			"live-stalled":  {failover.Deciding, failover.Following},
 			"new":           {failover.Starting, failover.Starting}, "whole": {failover.Leading, failover.Following}, "alone": {failover.Alone, failover.Following},
 			"lost": {failover.Alone, failover.Following}, "learner": {failover.Alone, failover.CatchingUp}, "promoting": {failover.Alone, failover.Promoting},
 			"returned": {failover.Alone, failover.Following}, "again": {failover.Leading, failover.Following}, "late": {failover.Leading, failover.CatchingUp}, "dangling": {failover.Starting, failover.Following},

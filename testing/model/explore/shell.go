@@ -278,7 +278,7 @@ func (w *World) applyEffect(i int, a *failover.Action, how How, e *failover.Even
 		return w.swap(i, a, how, e)
 	case failover.Append:
 		return w.appendEntries(i, a, how, e)
-	case failover.SendVote, failover.SendRemoval, failover.SendCommit:
+	case failover.SendVote, failover.SendRemoval, failover.SendCommit, failover.SendStepDown:
 		return w.sendMessage(i, a, how, e)
 	case failover.Undo:
 		return w.undo(i, how, e)
@@ -297,7 +297,7 @@ func (w *World) applyEffect(i int, a *failover.Action, how How, e *failover.Even
 		}
 		n.ID = a.ID
 		n.Stale = false // under its new ID it is a learner in any Raft
-		s.Sent = [3]*failover.Action{}
+		s.Sent = [4]*failover.Action{}
 		for j := range w.Nodes {
 			w.Nodes[j].Match[i] = 0
 		}

@@ -57,7 +57,7 @@ type Site struct {
 	Live    bool                // --takeover live
 	Runs36  bool                // its etcd is 3.6, and not 3.7
 	Checks  bool                // its agent works out Raft's voters
-	Sent    [3]*failover.Action // the messages of its last live append, which may still arrive
+	Sent    [4]*failover.Action // the messages of its last live claim, which may still arrive
 	Out     [2]*failover.Action // arbiter slot, site slot
 	Back    [2]*failover.Event  // carried out, the reply is under way
 }

@@ -93,6 +93,9 @@ func params(cfg config) failover.Params {
 	if cfg.renew {
 		p.TokenRenewAfter, p.TokenMinEntries = 20, 2
 	}
+	if cfg.eager {
+		p.ClaimAfter = 2
+	}
 	if cfg.hold {
 		p.HoldFirst = 3
 	}
@@ -271,7 +274,7 @@ func (a *agent) observe() {
 	}
 	o.Version, o.Blank, o.JoinsExisting = w.cfg.version(), s.disk.id == 0, s.joins
 	o.PeerReachable = w.reach(s.i, other.i) && (other.running() || other.foreignTo > w.now)
-	o.Stalled = !o.PeerReachable && w.third == 0
+	o.Stalled = false
 	o.Contact = o.Contact || o.PeerReachable
 	if o.PeerReachable {
 		a.peerVersion = w.cfg.version()
@@ -302,6 +305,7 @@ func (a *agent) observe() {
 	if o.SetMembers(n.state.members) {
 		a.knowsURLs = true
 		o.Lone = o.Voters.Count == 1 && !o.Learner
+		o.Stalled = !o.PeerReachable && w.third == 0 && o.Voters.Count > 1
 		o.PeerURLsChanged = s.movedIn(n.state.members, n.id)
 		o.SetToken(n.state.token)
 	}

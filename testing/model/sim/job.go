@@ -137,7 +137,7 @@ func (a *agent) stage(j *job) bool {
 		return j.done()
 	case failover.Stop:
 		return a.stop(j)
-	case failover.SendVote, failover.SendRemoval, failover.SendCommit:
+	case failover.SendVote, failover.SendRemoval, failover.SendCommit, failover.SendStepDown:
 		return a.sendMessage(j)
 	case failover.ReadData:
 		if j.act.Live {

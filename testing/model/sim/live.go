@@ -43,7 +43,8 @@ type localMessage struct {
 type trap struct{ step, fault, ticks int }
 
 // liveSteps are the steps before which a fault can happen.
-var liveSteps = []failover.ActionKind{failover.Swap, failover.SendVote, failover.SendRemoval, failover.SendCommit}
+var liveSteps = []failover.ActionKind{failover.Swap, failover.SendVote, failover.SendRemoval,
+	failover.SendCommit, failover.SendStepDown}
 
 // The faults of a trap.
 const (
@@ -152,6 +153,12 @@ func (a *agent) sendMessage(j *job) bool {
 			n.alone = j.act.Term
 		}
 	}
+	if j.act.Kind == failover.SendStepDown {
+		w.stepDowns++
+		if a.obs.Etcd == failover.EtcdHasLeader {
+			a.obs.SetStatus(a.obs.Member, a.obs.Cluster, 0)
+		}
+	}
 	j.e.Raft = saved
 	return j.done()
 }
@@ -212,6 +219,14 @@ func (a *agent) echo(reverse bool) {
 	}
 }
 
+// beEager gives the agents a claim-after that is over before etcd notices an outage.
+func (w *world) beEager() {
+	w.cfg.eager = true
+	for _, s := range w.sites[:2] {
+		s.a.st.P.ClaimAfter = params(w.cfg).ClaimAfter
+	}
+}
+
 func (a *agent) goLive() {
 	a.live = true
 	a.st.P.Live = true
@@ -233,6 +248,9 @@ func drawLive(seed uint64, steps int) schedule {
 	events := []event{{0, "live", []int{0}}, {0, "live", []int{1}}, {0, "swift", nil}}
 	if r.IntN(4) == 0 {
 		events = slices.Delete(events, 0, 1)
+	}
+	if seed/8%2 == 0 {
+		events = append(events, event{24, "eager", nil})
 	}
 	for at := 25 + r.IntN(20); at < steps; at += 50 + r.IntN(60) {
 		events = append(events, drawLiveOutage(r, at)...)

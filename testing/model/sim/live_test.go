@@ -3,7 +3,10 @@ package sim
 import (
 	"flag"
 	"fmt"
+	"slices"
 	"testing"
+
+	"twok/internal/pair/failover"
 )
 
 var flagLive = flag.Int("sim.live", 600, "schedules of TestLive")
@@ -37,6 +40,31 @@ func TestFaultBeforeEachLiveStep(t *testing.T) {
 				if r := run(s, Off{}, nil, nil); len(r.violations) > 0 || !r.leads || r.end != "whole" {
 					t.Errorf("%s: %+v", text, r)
 				}
+			}
+		}
+	}
+}
+
+// With a short claim-after etcd is made to step down, whether it leads or follows, and no fault
+// before that message keeps the pair from a leader.
+func TestClaimOnTheAgentsEvidence(t *testing.T) {
+	stepDown := slices.Index(liveSteps, failover.SendStepDown)
+	for _, fault := range []string{"cut", "pause,0,60", "pause,1,60"} {
+		for trap := range trapNoStart + 1 {
+			traps := fmt.Sprintf("30:between,0,%d,%d,14 30:between,1,%[1]d,%[2]d,14", stepDown, trap)
+			if trap == trapNoStart {
+				traps = ""
+			}
+			text := fmt.Sprintf("1 whole 160 0:swift 0:live,0 0:live,1 %s 38:eager 40:%s "+
+				"120:echo,0,0 120:echo,1,0", traps, fault)
+			s, err := parse(text)
+			if err != nil {
+				t.Fatal(err)
+			}
+			r := run(s, Off{}, nil, nil)
+			undisturbed := r.stepDowns > 0 && r.live == 1
+			if len(r.violations) > 0 || !r.leads || r.end != "whole" || traps == "" && !undisturbed {
+				t.Errorf("%s: %+v", text, r)
 			}
 		}
 	}

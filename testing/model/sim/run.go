@@ -40,15 +40,16 @@ type result struct {
 	reads      int
 	generation uint64
 	entries    int
-	forks      int   // histories that a forced claim began
-	joins      int   // of them by a removed member
-	lostWrites int   // acknowledged writes that are not of the history that went on
-	copied     int   // claims by copies of a member's disk while the pair was whole
-	undone     int   // appends that were taken back
-	leads      bool  // somebody led when the schedule ended
-	drained    int   // drains that were claimed, and taken back
-	handed     int   // hand-overs that ended with the removal
-	resets     int   // rejoins from an empty log
+	forks      int  // histories that a forced claim began
+	joins      int  // of them by a removed member
+	lostWrites int  // acknowledged writes that are not of the history that went on
+	copied     int  // claims by copies of a member's disk while the pair was whole
+	undone     int  // appends that were taken back
+	leads      bool // somebody led when the schedule ended
+	drained    int  // drains that were claimed, and taken back
+	handed     int  // hand-overs that ended with the removal
+	resets     int  // rejoins from an empty log
+	stepDowns  int
 	live       int   // live appends that were completed
 	armed      bool  // both agents were, at the first event
 	leader     int   // the site that led when the schedule ended, if leads
@@ -211,6 +212,7 @@ func run(s schedule, off Off, cov *coverage, log func(string, ...any)) result {
 	res.drained = w.drained
 	res.undone = w.undone
 	res.live = w.liveTakeovers
+	res.stepDowns = w.stepDowns
 	res.tally = w.tally
 	return res
 }

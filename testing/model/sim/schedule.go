@@ -216,6 +216,7 @@ func init() {
 		"update": {0, 0, none, func(w *world, _ []int) { w.updateLearner() }},            // the same
 		"invite": {0, 0, none, func(w *world, _ []int) { w.invite() }},                   // drawn by drawInvited only
 		"swift":  {0, 0, none, func(w *world, _ []int) { w.campaigns = true }},           // drawn by drawSwift only
+		"eager":  {0, 0, none, func(w *world, _ []int) { w.beEager() }},                  // drawn by drawLive only
 		"copy": {2, 0, nil, func(w *world, a []int) { // drawn by drawCopies only
 			w.meddled = true
 			w.copies = append(w.copies, diskCopy{w.now + a[1], w.sites[a[0]].a.data(0)})

@@ -14,6 +14,7 @@ var purposes = map[failover.ActionKind][]failover.Operation{
 	failover.Halt:               {failover.ToKeepDown},
 	failover.Evict:              {failover.ToKeepDown},
 	failover.TransferLeadership: {failover.ToTransfer, failover.ToPrefer},
+	failover.SendStepDown:       {failover.ToStopForClaim},
 	failover.SendVote:           {failover.ToChangeData},
 	failover.SendRemoval:        {failover.ToChangeData},
 	failover.SendCommit:         {failover.ToChangeData},

@@ -72,6 +72,7 @@ type config struct {
 	reorder   int // per thousand
 	maxDelay  int
 	hold      bool // hold-down
+	eager     bool // claim-after is below the election timeout
 	renew     bool // the token is written again now and then
 }
 
@@ -173,6 +174,7 @@ type world struct {
 
 	announces bool // the service manager announces each start of etcd (P27)
 
+	stepDowns     int // that an etcd has saved
 	liveTakeovers int // live appends that were completed
 
 	undrains bool // somebody waits to take a drain back
