@@ -51,6 +51,12 @@ var (
 // ErrCannotExchange; the old log is then still in place. Only an error after the
 // exchange, which says so, leaves the new one there.
 func RewriteID(lg *zap.Logger, walDir string, newID uint64) (aside string, err error) {
+	return RewriteIDFrom(lg, walDir, newID, 0)
+}
+
+// RewriteIDFrom is RewriteID without the segments that etcd may purge once it has the snapshot at
+// this index, which is that of the log's Summary. They stay in the old log.
+func RewriteIDFrom(lg *zap.Logger, walDir string, newID, snapshot uint64) (aside string, err error) {
 	walDir = filepath.Clean(walDir)
 	defer guard("rewrite WAL", walDir, &err)
 	lg = nonFatal(lg)
@@ -77,7 +83,8 @@ func RewriteID(lg *zap.Logger, walDir string, newID uint64) (aside string, err e
 		return "", err
 	}
 	staging := stagingName(walDir, newID)
-	if err := stage(walDir, staging, copier{newID: newID, step: stepRewriteSegment}); err != nil {
+	c := copier{newID: newID, snapshot: snapshot, step: stepRewriteSegment}
+	if err := stage(walDir, staging, c); err != nil {
 		return "", err
 	}
 	if err := failpoint.Hit(stepRewriteStaged); err != nil {
@@ -247,6 +254,13 @@ func stage(walDir, staging string, c copier) (err error) {
 		return err
 	}
 	defer src.close()
+	// The rule of etcd's ReleaseLockTo.
+	for len(src.segs) > 1 && src.segs[1].index < c.snapshot {
+		if err := src.segs[0].f.Close(); err != nil {
+			return err
+		}
+		src.segs = src.segs[1:]
+	}
 	if err := os.Mkdir(staging, 0o700); err != nil {
 		return fmt.Errorf("rewrite WAL %s: %w", walDir, err)
 	}
@@ -263,6 +277,9 @@ func stage(walDir, staging string, c copier) (err error) {
 	if err := cmp.Or(<-checked, copied); err != nil {
 		return err
 	}
+	if src.snapshot().Index < c.snapshot {
+		return unexpected("the log has no snapshot at %d", c.snapshot)
+	}
 	return verifyCopy(src, staging, c.newID)
 }
 
@@ -278,6 +295,7 @@ func checkSource(src *scan) (err error) {
 // copier copies frames from the old log to the new one, with a CRC for each.
 type copier struct {
 	newID    uint64
+	snapshot uint64 // segments that end before this index are left out
 	raw      bool   // newID is the log's own ID, so frames are copied as they are
 	step     string // hit after each segment
 	from, to uint32 // running CRCs

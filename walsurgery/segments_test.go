@@ -158,3 +158,44 @@ func applyTo(t testing.TB, dir string, remove []uint64) Plan {
 	}
 	return p
 }
+
+// etcd starts on a log that was rewritten from its snapshot on, and the old log stays whole.
+func TestRewriteFromTheSnapshot(t *testing.T) {
+	lab.Long(t) // writes 300 MB
+	smallSegments(t, 64<<20)
+	pair := newPair(t, "3.6")
+	for _, m := range pair {
+		m.Start()
+	}
+	c := pair[0].Serving()
+	for i := range 140 {
+		_, err := c.Put(lab.Context(t), fmt.Sprint("big/", i%4), strings.Repeat("x", 512<<10))
+		must(t, err)
+	}
+	w := write(t, "/lab/", 300, pair[:]...)
+	survivor, loser := pair[0], pair[1]
+	survivor.Kill()
+	loser.Kill()
+	w.Stop()
+	operate(t, survivor, loser.id())
+	survivor.Start()
+	summary := func() Summary {
+		l, err := Inspect(nil, loser.wal())
+		must(t, err)
+		defer l.Close()
+		return l.Summary()
+	}
+	rejoin(t, w, survivor, loser, func(id uint64) {
+		hash, before := segmentsHash(t, loser.wal()), summary()
+		if _, err := RewriteIDFrom(nil, loser.wal(), id, before.Last.Index+1); err == nil {
+			t.Error("a snapshot that the log lacks was accepted")
+		}
+		aside, err := RewriteIDFrom(nil, loser.wal(), id, before.Snapshot.Index)
+		must(t, err)
+		after := summary()
+		if before.Segments != 2 || after.Segments != 1 || after.Last != before.Last ||
+			after.Snapshot != before.Snapshot || segmentsHash(t, aside) != hash {
+			t.Errorf("%s became %s", before, after)
+		}
+	})
+}

@@ -67,7 +67,9 @@ type Agent struct {
 	// hashMismatchID is the member ID under which etcd's own hashes have differed, so that the
 	// survivor's writes are not blocked by a second hash with the same result.
 	hashMismatchID uint64
-	writeTimeouts  adaptiveTimeouts
+	// dropped is what a learner had applied at its start, or at the last dropQueuedAppends.
+	dropped       struct{ learner, index uint64 }
+	writeTimeouts adaptiveTimeouts
 
 	stopWorkers func() // ends what startWorkers has started, and waits for it
 

@@ -185,11 +185,7 @@ func (a *Agent) catchUp(ctx context.Context, survivor *clientv3.Client, peerURLs
 		if err != nil {
 			return 0, err
 		}
-		if n == len(catchUpTimeouts) {
-			if err := a.dropQueuedAppends(ctx, survivor, peerURLs, learner); err != nil {
-				a.log.Debug("the survivor keeps the appends that it has queued", zap.Error(err))
-			}
-		}
+		before := a.appliedIndex()
 		wait := catchUpTimeouts[min(n, len(catchUpTimeouts)-1)]
 		if st := a.awaitRevision(ctx, wait, learner, written.Revision); st != nil {
 			return st.DbSize, nil
@@ -197,7 +193,27 @@ func (a *Agent) catchUp(ctx context.Context, survivor *clientv3.Client, peerURLs
 		if ctx.Err() != nil {
 			return 0, rejoin.ErrNotCaughtUp
 		}
+		switch applied := a.appliedIndex(); {
+		case a.dropped.learner != learner:
+			a.dropped.learner, a.dropped.index = learner, applied
+		case applied == before && applied > a.dropped.index:
+			// An append has arrived, and only its copies follow. Any sooner, it would be dropped itself.
+			a.dropped.index = applied
+			if err := a.dropQueuedAppends(ctx, survivor, peerURLs, learner); err != nil {
+				a.log.Debug("the survivor keeps the appends that it has queued", zap.Error(err))
+			}
+		}
 	}
+}
+
+// appliedIndex is that of the database, because a learner's client port opens only when it has
+// caught up. Zero: it cannot be read now, as while etcd replaces the file.
+func (a *Agent) appliedIndex() uint64 {
+	db, err := member.StoredMembership(a.cfg().DataDir)
+	if err != nil {
+		return 0
+	}
+	return db.Applied
 }
 
 // awaitRevision returns the local member's status once it has the revision, or nil after the wait.

@@ -220,8 +220,7 @@ func (c Config) Params() failover.Params {
 	}
 	p := failover.Params{
 		ClaimAfter: ticks(c.ClaimAfter), HeadStart: uint32((c.HeadStart + c.Tick - 1) / c.Tick),
-		ElectionTimeout: ticks(c.Election), RestartAfter: ticks(2 * time.Second),
-		RestartStagger: ticks(15 * time.Second),
+		ElectionTimeout: ticks(c.Election),
 		// After a cut of 2 s, TCP sends again at 3 s, and an election takes up to 2 s.
 		HealTime:   ticks(5 * min(c.Election, time.Second)),
 		RecordIdle: ticks(c.RecordIdle), RecordAlone: ticks(c.RecordAlone),

@@ -102,9 +102,10 @@ func (x *executor) rewrite(ctx context.Context, act failover.Action, e *failover
 		return x.restore(ctx)
 	}
 	var before *walsurgery.Summary
+	var snapshot uint64
 	if x.section.log != nil {
 		s := x.section.log.Summary()
-		before = &s
+		before, snapshot = &s, s.Snapshot.Index
 		if err := x.section.log.Close(); err != nil {
 			return err
 		}
@@ -114,7 +115,7 @@ func (x *executor) rewrite(ctx context.Context, act failover.Action, e *failover
 	why := act.Why
 	kept := ""
 	if keep {
-		aside, err := walsurgery.RewriteID(x.log, x.cfg().walDir(), act.ID)
+		aside, err := walsurgery.RewriteIDFrom(x.log, x.cfg().walDir(), act.ID, snapshot)
 		switch {
 		case err == nil:
 			x.log.Info("the WAL carries the new member ID",

@@ -66,9 +66,6 @@ func among(phase string, phases ...failover.Phase) bool {
 
 // steps are what the decision adds to the timeline.
 func (x decision) steps() (all []step) {
-	if slices.Contains(x.Actions, "restart") {
-		all = append(all, step{kind: "wake", text: "etcd is restarted to find its peer", detail: true})
-	}
 	if x.Event == failover.TokenWritten.String() && x.Outcome == "done" {
 		all = append(all, step{kind: "token", text: "the pair token is written", detail: true})
 	}

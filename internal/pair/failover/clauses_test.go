@@ -188,22 +188,6 @@ func clauses() (cs []clause) {
 	add("claimable: newer token, another named", Leaderless, func(s *State) { due(s); s.Rec = theirs; s.HighestGeneration = 4 }, tok(func(t *Token) { t.Generation = 5 }))
 	add("claimable: newer token, nobody named", Leaderless, due, tok(func(t *Token) { t.Generation = 5 }))
 
-	// The restart after a partition (F37).
-	back := func(s *State) { s.PeerGone, s.PeerBack, s.WALCheck, s.LocalRetryBackoff = true, 14, None, 0 }
-	add("wake: the other member's turn", Leaderless, back, tickOf(edited(peer, func(o *Obs) { o.PeerID = 9 })))
-	add("wake: a tick less", Leaderless, func(s *State) { back(s); s.PeerBack = 13 }, tickOf(edited(peer, func(o *Obs) { o.PeerID = 9 })))
-	add("wake: the lower member's turn", Leaderless, func(s *State) { back(s); s.PeerBack = 2 }, tickOf(peer))
-	add("wake: a tick less for it", Leaderless, func(s *State) { back(s); s.PeerBack = 1 }, tickOf(peer))
-	add("wake: the peer was never gone", Leaderless, func(s *State) { back(s); s.PeerGone = false }, tickOf(peer))
-	add("wake: the WAL is unreadable", Leaderless, func(s *State) { back(s); s.WALCheck = DataUnreadable }, tickOf(peer))
-	add("wake: woken", Leaderless, func(s *State) { back(s); s.PeerGone = false }, tickOf(peer))
-	add("wake: paused", Leaderless, func(s *State) { back(s); s.Rec.Pause = true }, tickOf(peer))
-	add("wake: the other's ID not known", Leaderless, back, tickOf(edited(peer, func(o *Obs) { o.PeerID = 0 })))
-	add("wake: the other's ID is 1", Leaderless, back, tickOf(edited(peer, func(o *Obs) { o.PeerID = 1 })))
-	add("wake: the own ID not known", Leaderless, back, tickOf(edited(peer, func(o *Obs) { o.Member = 0 })))
-	add("wake: the own ID is 1", Leaderless, back, tickOf(edited(peer, func(o *Obs) { o.Member = 1 })))
-	add("wake: another action is out", Leaderless, func(s *State) { back(s); s.SiteAction = ListMembers }, tickOf(peer))
-
 	// The section (P1, P7).
 	add("stopped: for a return", Preparing, func(s *State) { s.Locked, s.FreshRead = false, false }, Event{Kind: Stopped, Outcome: Done})
 	add("deciding: the data are being read", Deciding, func(s *State) { s.SiteAction, s.FreshRead = ReadData, false }, readOf(baseRecord()))

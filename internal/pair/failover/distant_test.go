@@ -130,9 +130,6 @@ func TestWhatIsMoreUrgentThanACall(t *testing.T) {
 			s.P.Live, s.Obs.LiveTested, s.Obs.Voters = true, true, membership.VotersOf(pairOf(idA, idB))
 			s.NoLeader = 10 * s.P.ClaimAfter
 		}, true},
-		"the restart after a partition": {func(s *State) {
-			s.Obs.PeerReachable, s.PeerGone, s.PeerBack = true, true, s.P.RestartAfter
-		}, true},
 		"the start of a new pair": {func(s *State) { s.Obs.Blank, s.Locked, s.RecStatus = true, true, Absent }, true},
 		"the end of a hand-over":  {func(s *State) { s.Obs.HandedOver = true }, true},
 		"a repair of Raft": {func(s *State) {

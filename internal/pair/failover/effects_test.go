@@ -65,10 +65,10 @@ func wear(s *State, tick bool) {
 	s.StopBackoffExponent, s.Refused, s.StopStart = 3, TokenTail, 1
 	s.TokenWaitReads, s.Promotion, s.RecentLosses, s.Purpose = 1, PromotionPending, 2, ForMark
 	s.FreshRead, s.TokenStale, s.TokenAt, s.SwapWhy, s.DiscardedAt = true, true, 7, RecordForbidden, 1
-	s.NoLeader, s.PeerLost, s.PeerBack, s.LossAge = 18, 18, 15, 200
+	s.NoLeader, s.PeerLost, s.LossAge = 18, 18, 200
 	s.RecordAge, s.ListAge, s.NoteAge, s.TokenAge = 20, 3, 30, 120
 	if !tick {
-		s.NoLeader, s.PeerLost, s.PeerBack, s.LossAge = 5, 4, 3, 50
+		s.NoLeader, s.PeerLost, s.LossAge = 5, 4, 50
 		s.RecordAge, s.ListAge, s.NoteAge, s.TokenAge = 1, 1, 1, 1
 		s.LocalRetryBackoff, s.StopWait, s.JoinWait, s.EtcdWriteBackoff, s.SwapWait = 1, 2, 3, 4, 5
 		if s.Phase == CatchingUp {

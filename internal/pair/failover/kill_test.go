@@ -44,8 +44,8 @@ func TestKilledAtEveryAction(t *testing.T) {
 							run([]string{"kill", s.name}, []string{"tick", "7"}, []string{"start", s.name, forget})
 						}
 						run([]string{"tick", "60"}, []string{"write", "3"})
-						if k == Restart { // nobody claims, the healed pair is woken
-							run([]string{"arbiter", "a", "down"}, []string{"arbiter", "b", "down"})
+						if k == Restart {
+							run([]string{"raft", s.name, "differs"})
 						}
 						if k == RepairRaft {
 							run([]string{"raft", s.name, "next-differs"})

@@ -367,28 +367,3 @@ func TestRaftStateAnswers(t *testing.T) {
 		}
 	}
 }
-
-// P30: after a heal that brings no leader, etcd is restarted only if no live claim will end that.
-func TestNoRestartBeforeALiveClaim(t *testing.T) {
-	for name, c := range map[string]struct {
-		edit     func(*liveRun)
-		restarts bool
-	}{
-		"a live claim will come":    {func(*liveRun) {}, false},
-		"--takeover restart":        {func(r *liveRun) { r.P.Live = false }, true},
-		"the live way has failed":   {func(r *liveRun) { r.Fallback = FallbackLogChanged }, true},
-		"the arbiter is away":       {func(r *liveRun) { r.RecStatus = Unavailable }, true},
-		"the client port is silent": {func(r *liveRun) { r.Obs.SetSilent(EtcdNoLeader) }, true},
-	} {
-		r := liveAt(atDue)
-		r.NoLeader = 1
-		r.PeerLost = 0
-		r.PeerGone = true
-		r.PeerBack = r.P.RestartAfter + r.P.RestartStagger
-		r.Obs.PeerReachable = true
-		c.edit(r)
-		if r.tick(); asks(r.actions, Restart) != c.restarts {
-			t.Errorf("%s: %v", name, r.kinds())
-		}
-	}
-}

@@ -121,7 +121,7 @@ func TestPeerMemory(t *testing.T) {
 	}
 	type memory struct {
 		gone           bool
-		back, lost     uint32
+		lost           uint32
 		was, stale     bool
 		preflightKnown bool
 	}
@@ -134,28 +134,19 @@ func TestPeerMemory(t *testing.T) {
 		{"led, the peer is there", with(EtcdHasLeader, true, true), 1, memory{was: true}},
 		{"led, the peer is silent", with(EtcdHasLeader, false, false), 1, memory{lost: 6, was: true}},
 		{"led, the peer is silent for long", with(EtcdHasLeader, false, false), 90, memory{lost: 8, was: true}},
-		{"no leader, the peer is there", with(EtcdNoLeader, true, true), 1, memory{gone: true, back: 6, preflightKnown: true}},
-		{"no leader, for long", with(EtcdNoLeader, true, false), 90, memory{gone: true, back: 15, lost: 18, preflightKnown: true}},
+		{"no leader, the peer is there", with(EtcdNoLeader, true, true), 1, memory{gone: true, preflightKnown: true}},
+		{"no leader, for long", with(EtcdNoLeader, true, false), 90, memory{gone: true, lost: 18, preflightKnown: true}},
 		{"no leader, the peer is silent", with(EtcdNoLeader, false, false), 1, memory{gone: true, lost: 6, preflightKnown: true}},
 		{"etcd away, the peer is silent", with(EtcdUnreachable, false, false), 1, memory{gone: true, lost: 5, preflightKnown: true}},
-		{"etcd away, the peer is there", with(EtcdUnreachable, true, true), 1, memory{gone: true, back: 5, preflightKnown: true}},
+		{"etcd away, the peer is there", with(EtcdUnreachable, true, true), 1, memory{gone: true, preflightKnown: true}},
 	} {
 		s := representative(Leaderless)
-		s.PeerGone, s.PeerBack, s.PeerLost, s.WALCheck = true, 5, 5, None
+		s.PeerGone, s.PeerLost, s.WALCheck = true, 5, None
 		s.ArbiterAction, s.SiteAction = ReadRecord, ListMembers // nothing is to be done now
 		s, _ = Step(s, Event{Kind: Tick, Obs: c.o, Ticks: c.n})
-		got := memory{s.PeerGone, s.PeerBack, s.PeerLost, s.WasLeader, s.TokenStale, s.WALCheck == None}
+		got := memory{s.PeerGone, s.PeerLost, s.WasLeader, s.TokenStale, s.WALCheck == None}
 		if got != c.want {
 			t.Errorf("%s: %+v, want %+v", c.name, got, c.want)
-		}
-	}
-	// After a long silence etcd is not given time to find the peer by itself.
-	for _, c := range []struct{ lost, back uint32 }{{39, 1}, {40, 9}} {
-		s := representative(Leaderless)
-		s.ArbiterAction, s.SiteAction = ReadRecord, ListMembers
-		s.P.RestartAfter, s.P.ClaimAfter, s.PeerLost = 8, 60, c.lost
-		if s, _ = Step(s, Event{Kind: Tick, Obs: with(EtcdNoLeader, true, true)}); s.PeerBack != c.back {
-			t.Errorf("silent for %d ticks, then there for %d", c.lost, s.PeerBack)
 		}
 	}
 	// The peer's first silence without a leader.

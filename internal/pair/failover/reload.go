@@ -65,7 +65,7 @@ func (s State) Reloaded(r Reload) (State, []Action) {
 func (s *State) convertTimers(from, to uint64) {
 	backoffs := s.Backoffs.all()
 	for _, ticks := range append(backoffs[:],
-		&s.NoLeader, &s.PeerLost, &s.PeerBack, &s.DownTicks, &s.SectionTicks, &s.BothArmed,
+		&s.NoLeader, &s.PeerLost, &s.DownTicks, &s.SectionTicks, &s.BothArmed,
 		&s.RecordAge, &s.ListAge, &s.NoteAge, &s.TokenAge, &s.LossAge, &s.Downtime,
 	) {
 		*ticks = uint32((uint64(*ticks)*from + to/2) / to)

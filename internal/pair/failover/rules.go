@@ -25,7 +25,6 @@ const (
 	ToBePromoted                          // that learner is promoted
 	ToWriteToken                          // the pair token is written (P14)
 	ToNoteRaft                            // the record is told of this member's Raft (P34)
-	ToRestart                             // etcd is restarted: the peer is back, and nobody leads
 	ToRestartRaft                         // etcd is restarted, because its voters differ (P33)
 	ToStopOnLoss                          // the loser's etcd is stopped, so its clients leave (P25)
 	ToKeepDown                            // an etcd that must not serve is stopped (P16, P24)
@@ -35,10 +34,8 @@ const (
 )
 
 const (
-	// toRestartAny are the restarts of which the agent alone sees the need.
-	toRestartAny = ToRestart | ToRestartRaft
 	// toRunAgain are all operations that stop etcd and let it start again.
-	toRunAgain = ToStopForClaim | ToRunOrder | ToFinishClaim | ToGiveBack | ToRejoin | toRestartAny
+	toRunAgain = ToStopForClaim | ToRunOrder | ToFinishClaim | ToGiveBack | ToRejoin | ToRestartRaft
 	// toUseRecord are all operations that rest on the record being this pair's present one.
 	toUseRecord = ToStopForClaim | ToRunOrder | ToClaim | ToGiveBack | ToBeArmed | ToServeAlone |
 		ToRejoin | ToNoteRaft
@@ -47,7 +44,7 @@ const (
 var operationNames = [...]string{"interrupt etcd for a claim", "carry out a forced claim",
 	"stop etcd to finish a live claim", "claim", "make a regular claim",
 	"give a claim back", "be armed", "serve alone", "rejoin", "be promoted",
-	"write the token", "write the Raft note", "restart etcd after a partition",
+	"write the token", "write the Raft note",
 	"restart etcd to fix its voters", "stop etcd on loss", "keep etcd down", "change the data",
 	"take the leadership for a drain", "transfer by weight"}
 
@@ -119,10 +116,10 @@ func Suspended(rec arbiter.Record) Reason {
 // refusals is the table of what forbids each operation. The rows that concern both members come
 // first. What a claim asks of the data is in eligible.go.
 var refusals = []Refusal{
-	{"P22", EtcdAuth, ToStopForClaim | ToBeArmed | toRestartAny | ToTransfer,
+	{"P22", EtcdAuth, ToStopForClaim | ToBeArmed | ToRestartRaft | ToTransfer,
 		"etcd's authentication rejects the agent",
 		func(c facts) bool { return c.Obs.Denied }},
-	{"P22", EtcdUnseen, ToStopForClaim | ToBeArmed | toRestartAny | ToTransfer,
+	{"P22", EtcdUnseen, ToStopForClaim | ToBeArmed | ToRestartRaft | ToTransfer,
 		"etcd runs, and the agent cannot see whether it has a leader",
 		func(c facts) bool { return c.Obs.Etcd == EtcdUnobservable }},
 	{"P22", EtcdAlarm, ToStopForClaim | ToBeArmed,
@@ -143,7 +140,7 @@ var refusals = []Refusal{
 	{"P11", RecordUnread, ToStopForClaim | ToRunOrder | ToBeArmed | ToNoteRaft,
 		"the last attempt to read the record failed",
 		func(c facts) bool { return c.RecStatus != Readable }},
-	{"P19", RecordUnread, toRestartAny,
+	{"P19", RecordUnread, ToRestartRaft,
 		"no read of the record has completed, so the agent may not know of a pause",
 		func(c facts) bool { return c.RecStatus == Unread }},
 	{"P12", RecordUnread, ToRejoin,
@@ -226,31 +223,25 @@ var refusals = []Refusal{
 	{"P22", Barred, toRunAgain | ToStopOnLoss | ToChangeData,
 		"twok does not support etcd's version",
 		func(c facts) bool { return c.Obs.Unsupported }},
-	{"P22", Barred, ToStopForClaim | ToRejoin | toRestartAny | ToStopOnLoss,
+	{"P22", Barred, ToStopForClaim | ToRejoin | ToRestartRaft | ToStopOnLoss,
 		"another check bars this member",
 		func(c facts) bool { return c.Obs.BarringCheck != "" }},
-	{"P22", Barred, toRestartAny,
+	{"P22", Barred, ToRestartRaft,
 		"the checks that query etcd have not run yet",
 		func(c facts) bool { return c.Obs.ChecksPending }},
-	{"P22", Barred, ToRestart,
-		"etcd's next start is the first with a new binary or new settings",
-		func(c facts) bool { return c.Obs.NextStartUntested }},
 	{"P22", Barred, ToRestartRaft,
 		"etcd has a leader, and its next start is the first with a new binary or new settings",
 		func(c facts) bool { return c.Obs.NextStartUntested && c.Obs.Etcd == EtcdHasLeader }},
-	{"P24", HandedOver, toRestartAny,
+	{"P24", HandedOver, ToRestartRaft,
 		"etcd is about to be stopped",
 		func(c facts) bool { return c.Obs.PlannedStop }},
-	{"P7", ApplyingLog, ToStopForClaim | ToRestart,
+	{"P7", ApplyingLog, ToStopForClaim,
 		"the committed log leaves this member the only voter",
 		func(c facts) bool { return c.WALCheck == ApplyingLog }},
-	{"P7", DataUnreadable, ToRestart,
-		"the WAL has not been read successfully while this etcd was running",
-		func(c facts) bool { return c.WALCheck != None }},
 	{"P33", VotersDiffer, ToStopForClaim,
 		"the running etcd's Raft voters differ from its member list, and a restart fixes that",
 		func(c facts) bool { return c.Obs.Raft == RaftDiffers }},
-	{"P33", VotersDiffer, ToRestart | ToBePromoted,
+	{"P33", VotersDiffer, ToBePromoted,
 		"Raft has other voters than the member list, or would have at the next start, beyond repair",
 		func(c facts) bool { return c.Obs.Raft == RaftBeyondRepair }},
 	{"P34", VoteUnsure, ToStopForClaim | ToClaimUnforced,

@@ -10,7 +10,7 @@ import (
 func TestRefusedOperations(t *testing.T) {
 	const (
 		stop    = ToStopForClaim | ToRunOrder | ToBeArmed
-		restart = ToRestart | ToRestartRaft
+		restart = ToRestartRaft
 		claim   = ToClaim | ToGiveBack
 		trust   = stop | claim | ToServeAlone | ToRejoin | ToNoteRaft // all that rests on the record
 	)
@@ -47,14 +47,11 @@ func TestRefusedOperations(t *testing.T) {
 		{Barred, ToStopForClaim | restart | ToStopOnLoss,
 			func(s *State) { s.Obs.BarringCheck = "locks" }},
 		{Barred, restart, func(s *State) { s.Obs.NextStartUntested = true }},
-		{Barred, ToRestart,
-			func(s *State) { s.Obs.NextStartUntested, s.Obs.Etcd = true, EtcdNoLeader }},
 		{Barred, restart, func(s *State) { s.Obs.ChecksPending = true }},
 		{HandedOver, restart, func(s *State) { s.Obs.PlannedStop = true }},
-		{ApplyingLog, ToStopForClaim | ToRestart, func(s *State) { s.WALCheck = ApplyingLog }},
-		{DataUnreadable, ToRestart, func(s *State) { s.WALCheck = DiskFull }},
+		{ApplyingLog, ToStopForClaim, func(s *State) { s.WALCheck = ApplyingLog }},
 		{VotersDiffer, ToStopForClaim, func(s *State) { s.Obs.Raft = RaftDiffers }},
-		{VotersDiffer, ToRestart | ToBePromoted, func(s *State) { s.Obs.Raft = RaftBeyondRepair }},
+		{VotersDiffer, ToBePromoted, func(s *State) { s.Obs.Raft = RaftBeyondRepair }},
 		{VoteUnsure, ToStopForClaim | ToClaimUnforced, func(s *State) { s.Rec.Raft[1].Etcd = 0 }},
 		{PeerServes, ToStopForClaim,
 			func(s *State) { s.Obs.Etcd, s.List.Self = EtcdNoLeader, ListedVoter }},

@@ -18,11 +18,6 @@ type Params struct {
 	// HealTime is how long a pair may need for a leader because of a cut that is over by then. So a
 	// shorter ClaimAfter concerns only a member that is silent.
 	HealTime uint32
-	// RestartAfter is how long the other member must answer again, while there is still no leader,
-	// before the member with the lower ID restarts its etcd. The other one waits RestartStagger
-	// longer. See streamsAreStuck.
-	RestartAfter   uint32 `json:"WakeAfter"`
-	RestartStagger uint32 `json:"WakeOther"`
 
 	// The intervals at which the record and the survivor's member list are polled.
 	RecordIdle  uint32 // the record, by an armed member of a pair with a leader

@@ -275,8 +275,6 @@ func (m *machine) onSiteReply(kind ActionKind) {
 	case Restart:
 		s.RestartWait = s.P.MinRun
 		if m.e.Outcome == Failed {
-			s.PeerGone = true // the restart is due again
-			s.PeerBack = 0
 			s.Permit = false
 		}
 	case ListMembers:

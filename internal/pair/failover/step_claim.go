@@ -279,7 +279,6 @@ func (m *machine) completeClaim() {
 	s.LastTakeover = Takeover{Generation: s.LastClaim.Generation, Live: s.Live(), Fallback: s.Fallback}
 	s.NoLeader = 0
 	s.PeerLost = 0
-	s.PeerBack = 0
 	s.Flapping = Flapping{}
 	s.StopBackoffExponent = 0
 	s.Refused = None

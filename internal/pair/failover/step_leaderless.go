@@ -43,19 +43,11 @@ func (m *machine) stepLeaderless() {
 		// The other agent may be claiming just now. Then etcd need not be stopped here.
 		m.pollRecord(1)
 	}
-	// A live claim that can be made ends the outage without a restart, so it is waited for (P30).
-	mayClaim := (why == None || why == NoLeader) && !m.hasOrder()
-	awaitsLive := p.Live && s.Fallback == NoFallback && mayClaim && o.Voters.Count == 2
-	restartDue := !awaitsLive && s.streamsAreStuck()
-	if restartDue && m.restart(ToRestart) {
-		s.PeerGone = false // so it happens once for each partition
-		return
-	}
 	if s.WALCheck != None && s.WALCheck != ApplyingLog && s.LocalRetryBackoff == 0 {
 		s.WALCheck = DataUnchecked // what was in the way may be gone
 	}
 	halfway := 2*max(s.NoLeader, s.PeerLost, s.flappedFor()) >= p.ClaimAfter
-	if s.WALCheck == DataUnchecked && (halfway || restartDue) && s.LacksQuorum() {
+	if s.WALCheck == DataUnchecked && halfway && s.LacksQuorum() {
 		m.emit(Action{Kind: PrereadWAL})
 	}
 	// Find out whether the other member leads without this one (P12). A member whose etcd is down asks
@@ -221,18 +213,6 @@ func (m *machine) precheckClaim() Reason {
 		return NoLeader
 	}
 	return None
-}
-
-// streamsAreStuck says whether a partition has healed, and TCP's back-off still keeps the members
-// apart. A restart of one etcd ends that.
-func (s *State) streamsAreStuck() bool {
-	o := &s.Obs
-	wait := s.P.RestartAfter
-	if o.PeerID < o.Member {
-		wait += s.P.RestartStagger
-	}
-	healed := s.PeerGone && s.PeerBack >= wait && !o.LossyLink
-	return healed && o.Etcd == EtcdNoLeader && o.PeerID != 0 && o.Member != 0
 }
 
 // onWALPreread notes whether a stop of etcd would be in vain. An etcd that needs nobody has no

@@ -13,25 +13,6 @@ func TestServingPeerIsReportedOnlyWhenAClaimIsDue(t *testing.T) {
 	})
 }
 
-func TestStuckStreams(t *testing.T) {
-	base := representative(Leaderless)
-	base.RecordAge = 0
-	base.PeerGone, base.PeerBack = true, base.P.RestartAfter
-	base.Obs.PeerReachable = true
-	base.Obs.Voters = Voters{Count: 2, IDs: [2]uint64{idA, idB}}
-	unread := func(s *State) { s.WALCheck = DataUnchecked }
-	vary(t, base, afterTick, []variant[ending]{
-		{"etcd is restarted", unchanged, ends(Leaderless, NoLeader, Restart)},
-		{"its WAL is read first", unread, ends(Leaderless, NoLeader, PrereadWAL)},
-		{"not on a lossy link", func(s *State) { s.Obs.LossyLink = true }, ends(Leaderless, NoLeader)},
-		{"not before a live claim", func(s *State) { unread(s); s.P.Live = true }, ends(Leaderless, NoLeader)},
-		{"an order is never live", func(s *State) {
-			orderFor(s, idA)
-			s.P.Live, s.LocalRetryBackoff = true, 5
-		}, ends(Leaderless, RateLimited, Restart)},
-	})
-}
-
 // A member that began on an empty disk may know the survivor only by a former address (P28).
 func TestMemberWithoutATokenLooksForTheSurvivor(t *testing.T) {
 	base := representative(Leaderless)

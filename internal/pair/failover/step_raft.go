@@ -123,17 +123,9 @@ func (m *machine) keepRaftRight() {
 	case s.Obs.Raft == RaftNextDiffers:
 		m.emit(Action{Kind: RepairRaft, For: ToChangeData})
 	case s.Obs.Raft == RaftDiffers && !awaitsNote && s.Phase != Fenced && s.RestartWait == 0:
-		m.restart(ToRestartRaft)
+		restart := Action{Kind: Restart, For: ToRestartRaft, Repair: m.refusal(ToChangeData) == None}
+		s.Permit = m.emit(restart) || s.Permit
 	}
-}
-
-// restart has etcd restarted, and says whether the table and the slot allowed that.
-func (m *machine) restart(op Operation) bool {
-	if !m.emit(Action{Kind: Restart, For: op, Repair: m.refusal(ToChangeData) == None}) {
-		return false
-	}
-	m.s.Permit = true
-	return true
 }
 
 // release gives the locks back, and lets etcd start with the right voters. Nothing refuses that.

@@ -279,7 +279,6 @@ func rows() []row {
 	tick("etcd away", obsOf(EtcdUnreachable), nil)
 	tick("no leader", obsOf(EtcdNoLeader), nil)
 	tick("no leader, claim is due", obsOf(EtcdNoLeader), func(s *State) { s.NoLeader = 20 })
-	tick("no leader, peer is back for long", peer, func(s *State) { s.PeerGone, s.PeerBack = true, 15 })
 	tick("everything is due", obsOf(EtcdNoLeader), func(s *State) { s.RecordAge, s.ListAge, s.NoteAge = 20, 3, 30 })
 	tick("follows", follows, nil)
 	tick("leads a pair", obsOf(EtcdHasLeader), nil)

@@ -11,9 +11,6 @@ type Timers struct {
 	// lose contact at about the same moment, so claim-after counts from there. While an order (a
 	// pending forced claim) waits for this member, it also counts when etcd is down (P18).
 	PeerLost uint32
-	// PeerBack is how long the other member's peer port has been answering while etcd has no leader.
-	// If that lasts, etcd's streams are stuck in TCP's back-off, and etcd is restarted.
-	PeerBack uint32
 	// DownTicks is how long no etcd process has run since etcd last answered. At Params.GiveBackAfter
 	// a survivor gives its unconfirmed claim back (P21).
 	DownTicks uint32
@@ -84,9 +81,6 @@ func (m *machine) advanceTimers() {
 	s.RaftPast = s.RaftPast.after(&o)
 	switch {
 	case o.Contact:
-		if s.PeerLost >= 5*p.RestartAfter {
-			s.PeerBack = p.RestartAfter // restart etcd at once: TCP's back-off is long by now
-		}
 		s.PeerLost = 0
 	case o.Etcd != EtcdUnreachable || m.hasOrder(): // an order needs no running etcd (P18)
 		s.PeerLost = up(s.PeerLost, p.ClaimAfter+p.longestHeadStart(&o)+p.handicap(&o))
@@ -95,7 +89,6 @@ func (m *machine) advanceTimers() {
 	case s.HasQuorum():
 		s.NoLeader = 0
 		s.PeerGone = false
-		s.PeerBack = 0
 		s.WasLeader = o.Leader == o.Member
 		if !s.flaps() { // a large WAL is not read within one short outage
 			s.WALCheck = DataUnchecked
@@ -111,12 +104,7 @@ func (m *machine) advanceTimers() {
 	if s.HasQuorum() && !o.Learner { // a learner keeps naming a dead leader
 		s.PeerLost = min(s.PeerLost, 4*p.ElectionTimeout) // a leader without contact steps down by then
 	}
-	if o.PeerReachable {
-		if o.Etcd == EtcdNoLeader { // an etcd that is still starting has had no chance to connect
-			s.PeerBack = up(s.PeerBack, p.RestartAfter+p.RestartStagger)
-		}
-	} else {
-		s.PeerBack = 0
+	if !o.PeerReachable {
 		polled := s.Phase != Starting || s.LacksQuorum()
 		s.PeerGone = polled && !s.HasQuorum()
 	}

@@ -141,7 +141,7 @@ const (
 )
 
 var testParams = Params{
-	ClaimAfter: 10, HeadStart: 4, GiveBackAfter: 15, ElectionTimeout: 2, RestartAfter: 3, RestartStagger: 12, RecordIdle: 20, RecordAlone: 6, RecordBusy: 2, ListInterval: 3,
+	ClaimAfter: 10, HeadStart: 4, GiveBackAfter: 15, ElectionTimeout: 2, RecordIdle: 20, RecordAlone: 6, RecordBusy: 2, ListInterval: 3,
 	ConfirmInterval: 30, TokenRenewAfter: 60, TokenMinEntries: 4, TokenMaxSegments: 2, MinRun: 12, MaxRun: 100, HoldFirst: 5, HoldMax: 20, HoldWindow: 200, FlapThreshold: 3, RetryFor: 6,
 	ReturnAfter: 20,
 }

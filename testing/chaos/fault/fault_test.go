@@ -75,7 +75,7 @@ func TestCatalogue(t *testing.T) {
 // killed process, a time without writes, or a log.
 func TestCheckClaims(t *testing.T) {
 	without := []string{"blip", "cut-large", "loss", "flap", "cut-unclaimed", "etcd-kill", "etcd-term", "etcd-hiccup", "both-down", "chaos", "disk-full", "F3", "F4", "F33",
-		"step-wake-restart-before", "step-wake-restart-after", "sick-disk", "sick-full-link",
+		"sick-disk", "sick-full-link",
 		"sick-queue", "sick-process", "sick-network"} // at one site the last two check their claim themselves
 	for _, f := range All() {
 		free := slices.Contains(without, f.Name) || f.Misleads || f.Needs.Takeover == Live
@@ -127,7 +127,7 @@ func TestSteps(t *testing.T) {
 		t.Fatalf("only %d steps were found in the program", len(program))
 	}
 	played := map[string]bool{}
-	for _, list := range []string{claimSteps, liveSteps, rejoinSteps, tokenSteps, wakeSteps, drainSteps} {
+	for _, list := range []string{claimSteps, liveSteps, rejoinSteps, tokenSteps, drainSteps} {
 		for step := range strings.FieldsSeq(list) {
 			name, _, _ := strings.Cut(step, "@")
 			if played[name] = true; !program[name] {

@@ -34,7 +34,6 @@ const (
 		wal/create/created rejoin/reset/prepared rejoin/reset/exchanged rejoin/reset/aside`
 	tokenSteps = `agent/read-record/before agent/read-record/after agent/write-token/before agent/write-token/after agent/tidy/before agent/tidy/after
 		agent/swap-whole/before agent/swap-whole/after`
-	wakeSteps = `agent/restart/before agent/restart/after`
 )
 
 // testedElsewhere are the failpoints that have no scenario, with the reason.
@@ -44,6 +43,7 @@ var testedElsewhere = map[string]string{
 	"agent/swap/":        "a note, which the next agent writes again if the record lacks it",
 	"agent/swap-create/": "only a new pair gets there: TestKilledAtBirth of testing/e2e",
 	"agent/repair-raft/": "one file is replaced atomically: TestKilledInRepair of testing/e2e",
+	"agent/restart/":     "a stop, a repair of one file and a start: TestKilledInRepair of testing/e2e",
 	"agent/halt/":        "a signal to an etcd that has handed over, and no state of the agent's",
 	"agent/evict/":       "a signal to a stray etcd, which the next agent looks for again",
 	"leader/":            "twok leader is not for a pair: TestLeaderInterruptedMove of testing/e2e/sites",
@@ -59,7 +59,7 @@ func steps() (all []Fault) {
 	for _, part := range []struct {
 		name, list string
 		run        func(ctx context.Context, s *Stage, point string) error
-	}{{"claim", claimSteps, claimStep}, {"live", liveSteps, liveStep}, {"return", rejoinSteps, rejoinStep}, {"token", tokenSteps, tokenStep}, {"wake", wakeSteps, wakeStep}, {"drain", drainSteps, drainStep},
+	}{{"claim", claimSteps, claimStep}, {"live", liveSteps, liveStep}, {"return", rejoinSteps, rejoinStep}, {"token", tokenSteps, tokenStep}, {"drain", drainSteps, drainStep},
 		{"hand-over", drainSteps, handOverStep}} {
 		for point := range strings.FieldsSeq(part.list) {
 			name, _, _ := strings.Cut(strings.TrimPrefix(point, "agent/"), "@")
@@ -77,10 +77,6 @@ func steps() (all []Fault) {
 				if strings.Contains(point, "step-down") {
 					f.Prepare = slowTimers
 				}
-			case part.name == "wake": // by the lower member ID, whoever led; nobody can claim
-				f.Roles = []string{Pair}
-				f.Claims = 0
-				f.Needs.Namespaces = true
 			case part.name == "drain" || part.name == "hand-over":
 				f.Rows = append(f.Rows, "F16")
 				if part.name == "hand-over" {
@@ -394,55 +390,4 @@ func tokenStep(ctx context.Context, s *Stage, point string) error {
 		return fmt.Errorf("%s: %w", point, err)
 	}
 	return s.WaitForResume(ctx)
-}
-
-// wakeStep makes a cut in which nobody can claim. It lasts so long that TCP's back-off keeps the
-// members apart afterwards, so the agent with the lower member ID restarts its etcd.
-func wakeStep(ctx context.Context, s *Stage, point string) error {
-	var lowest uint64
-	for _, site := range lab.Sites {
-		st, err := s.Site(site).Status(ctx)
-		if err != nil {
-			return err
-		}
-		if id := st.Header.MemberId; lowest == 0 || id < lowest {
-			lowest, s.Target = id, site
-		}
-	}
-	// TCP waits 0.2 s before it sends again, and twice as long each time: a cut that ends after 6.2, 12.6 or 25.4 s leaves it a wait as long.
-	for _, cut := range []time.Duration{7 * time.Second, 13 * time.Second, 26 * time.Second} {
-		gate := s.Gate()
-		if err := s.Failpoint(s.Target, pauseAt(point, gate)); err != nil {
-			return err
-		}
-		if _, err := s.WaitForWhole(ctx); err != nil {
-			return err
-		}
-		if err := do(ctx, func(context.Context) error { return s.CutArbiter(lab.Sites[:]...) }, asStep(s.CutLink),
-			func(ctx context.Context) error { return s.ExpectNoWrites(ctx, "cut apart, without the arbiter", cut) }, asStep(s.HealLink)); err != nil {
-			return err
-		}
-		healed := s.Rec.Now()
-		paused := false
-		err := lab.Retry(ctx, "wait for the step, or for a write", func(context.Context) error {
-			_, err := os.Stat(gate + ".reached")
-			paused = err == nil
-			if paused || s.wrote(lab.Sites[0], healed)+s.wrote(lab.Sites[1], healed) > 0 {
-				return nil
-			}
-			return errors.New("neither")
-		})
-		if err != nil {
-			return err
-		}
-		if paused {
-			s.Note("%s is paused at the restart, after a cut of %s", s.Target, cut)
-			return do(ctx, func(ctx context.Context) error { return s.disrupt(ctx, s.Target, gate) }, s.WaitForResume, func(context.Context) error { return s.HealArbiter(lab.Sites[:]...) })
-		}
-		s.Note("the members came together by themselves")
-		if err := s.HealArbiter(lab.Sites[:]...); err != nil {
-			return err
-		}
-	}
-	return errors.New("the members always came together by themselves: this showed nothing")
 }

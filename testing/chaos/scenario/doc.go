@@ -24,11 +24,11 @@
 //
 // [Gate] is about twenty cells with each kind of fault, for every commit.
 //
-// The default selection ([Default]) takes about 35 minutes on two cores: 86 cells,
+// The default selection ([Default]) takes about 35 minutes on two cores: 87 cells,
 // each of another fault, which go round roles, versions, arbiters and modes. It is less than every
 // fault once. It has each row of testing/chaos/README.md that is a scenario by name, and each row that a
 // fault shows at all, but F12 (rotation) and F15 (etcd-term); of the 83 named steps it has nine.
-// Not in it, by selection and in a soak, are 37 power losses, the other 74 steps and
+// Not in it, by selection and in a soak, are 37 power losses, the other 73 steps and
 //
 //	arbiter-one agent-term auth-jwt auth-simple blip cut-after-refusal cut-unclaimed disk-full-claim etcd-hiccup etcd-term
 //	auth-agents-simple auth-agents-jwt disk-errors-ext4 disk-frozen-ext4 disk-read-only-xfs

@@ -124,12 +124,11 @@ func armedAgentsTakeOver(ls []Line) error {
 			seen[l.Site] = l.In.Obs
 		}
 		_, stop := l.action(failover.Stop)
-		restart, restarts := l.action(failover.Restart)
-		wake := restart.For == failover.ToRestart
+		_, restarts := l.action(failover.Restart)
 		_, add := l.action(failover.AddLearner)
 		o := seen[l.Site]
 		switch {
-		case (restarts || add) && (o.BarringCheck != "" || o.Unsupported || o.Unsafe), wake && o.Etcd != failover.EtcdNoLeader:
+		case (restarts || add) && (o.BarringCheck != "" || o.Unsupported || o.Unsafe):
 			return fmt.Errorf("%s: etcd is touched, although it is barred or not seen (P22)", &l)
 		case l.To == failover.Following.String(), l.To == failover.Leading.String():
 			stopped[l.Site] = false

@@ -58,7 +58,7 @@ var classes = map[string]class{
 	"failover.Obs.Running": dead, "failover.Obs.PeerArmed": dead, "failover.Obs.PeerPreferred": dead, "failover.Obs.HandedOver": dead,
 	"failover.Obs.Learner": dead, "failover.Obs.Term": dead,
 	// With Params, a tick makes these what it needs, whatever they were; or they only delay, for no time.
-	"failover.Timers.ListAge": dead, "failover.Timers.NoLeader": dead, "failover.Timers.PeerLost": dead, "failover.Timers.PeerBack": dead,
+	"failover.Timers.ListAge": dead, "failover.Timers.NoLeader": dead, "failover.Timers.PeerLost": dead,
 	"failover.Backoffs.LocalRetryBackoff": dead, "failover.Timers.DownTicks": dead, "failover.StopLimits.StopBackoffExponent": dead, "failover.Backoffs.StopWait": dead, "failover.StopLimits.Refused": dead, "failover.Outage.WasLeader": dead,
 	"failover.Timers.LossAge": dead, "failover.Rejoin.RecentLosses": dead, "failover.Rejoin.Excused": dead,
 	"failover.Obs.Member": id, "failover.Obs.Cluster": plain, "failover.Obs.Commit": index,

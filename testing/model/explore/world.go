@@ -75,7 +75,7 @@ const (
 // Params are the agents' settings: whatever may be due is due after one tick, so
 // that every order of events is within a few moves. Confirmations and marks are
 // due when a move says so.
-var Params = failover.Params{ClaimAfter: 1, RestartAfter: 1, RecordIdle: 1, RecordBusy: 1, ListInterval: 1, GiveBackAfter: 1, RetryFor: 1, ConfirmInterval: never, TokenRenewAfter: never, TokenMinEntries: 1}
+var Params = failover.Params{ClaimAfter: 1, RecordIdle: 1, RecordBusy: 1, ListInterval: 1, GiveBackAfter: 1, RetryFor: 1, ConfirmInterval: never, TokenRenewAfter: never, TokenMinEntries: 1}
 
 // newWorld is a pair that has just been started: both members have the first
 // entries, nobody leads, there is no record.

@@ -86,7 +86,7 @@ const (
 func params(cfg config) failover.Params {
 	e := uint32(cfg.election)
 	p := failover.Params{
-		ClaimAfter: 2*e + 2, HeadStart: 3, ElectionTimeout: e, RestartAfter: 4, RestartStagger: 12, RecordIdle: 10, RecordAlone: 2, RecordBusy: 2,
+		ClaimAfter: 2*e + 2, HeadStart: 3, ElectionTimeout: e, RecordIdle: 10, RecordAlone: 2, RecordBusy: 2,
 		ListInterval: 2, ConfirmInterval: 20, GiveBackAfter: 12, MinRun: 12, MaxRun: 60, HoldMax: 12, HoldWindow: 100, FlapThreshold: 3, RetryFor: 4,
 		ReturnAfter: 15,
 	}

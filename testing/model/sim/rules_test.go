@@ -32,8 +32,8 @@ func (r rule) whyNotShown(s schedule) string {
 // reduced; a change of the model may make a schedule miss, then the command in TestRules renews it.
 var rules = []rule{
 	{"promotion", "P4 a, P14: the promotion through the survivor counts as completeness", Off{TokenApplied: true}, []string{
-		"37 learning 200 26:isle,1 41:term,0",
-		"37 learning 200 26:isle,0 41:term,1",
+		"5 learning 200 26:isle,1 41:term,0",
+		"16 learning 200 26:isle,0 41:term,1",
 	}},
 	{"anyone", "P14: the token through the returned member, whose apply is ahead of the survivor's", Off{TokenAnyone: true}, []string{
 		"8 learning 200 4:trap,1,30 22:cut",
@@ -44,8 +44,8 @@ var rules = []rule{
 		"8 whole 200 16:apply,1,24 16:third 20:isle,1",
 	}},
 	{"past", "P5: a third voter that came and went", Off{Past: true}, []string{
-		"485 pending 200 21:apply,0,28 21:third 28:isle,0 69:third- 73:kill,1",
-		"85 whole 200 19:apply,0,11 19:third 20:isle,0 55:third- 101:off,1",
+		"208 pending 200 21:apply,0,28 21:third 28:isle,0 69:third- 73:kill,1",
+		"28 whole 200 19:apply,0,11 19:third 20:isle,0 55:third- 101:off,1",
 	}},
 	{"votes", "P5: a learner's peer URLs were changed before its promotion", Off{Votes: true}, []string{
 		"5 rewritten 200 0:swallow,0,200 10:update 13:update 16:update 80:cut 80:term,0",
@@ -56,16 +56,16 @@ var rules = []rule{
 		"112 rewritten 200 118:isle,0 126:crash,0",
 	}},
 	{"late-token", "P14 and A0: the token's transaction outlives a restart, and the port opens early", Off{TokenRedial: true, Port: true}, []string{
-		"114 pending 200 3:traptoken,0,19 27:cut1,0",
+		"4078 pending 200 3:traptoken,0,19 27:cut1,0",
 		"233 pending 200 0:batch,0,60 0:traptoken,0,23 25:burst,1 32:cut",
 	}},
 	{"same-term", "P8: the removal in the term that the log has already", Off{NextTerm: true}, []string{
-		"4 whole 200 10:apply,0,17 17:cut",
+		"26 whole 200 10:apply,0,17 17:cut",
 		"116 fresh 200 133:cut 146:third",
 	}},
 	{"swap", "P1, A1: the register takes every swap", Off{Swap: true}, []string{
-		"343 pending 200 23:cut 29:afuse,0,26",
-		"171 whole 200 36:afuse,0,2",
+		"22 pending 200 23:cut 29:afuse,0,26",
+		"651 whole 200 36:afuse,0,2",
 	}},
 	{"keep", "P13: a loser always keeps its log", Off{KeepLog: true}, []string{
 		"1 alone 200 32:drop,3,15 37:isolate,0 193:force,0",
@@ -75,7 +75,7 @@ var rules = []rule{
 		"1 whole 200 60:rebind,0 62:join,0 90:cut",
 	}},
 	{"sync", "A2: what is synced is not durable", Off{Sync: true}, []string{
-		"4 alone 200 33:kill,0",
+		"3 alone 200 33:kill,0",
 		"3 learning 200 156:crash,1",
 	}},
 	{"force-term", "P18: a forced append uses the next term, like any other append", Off{ForceTerm: true}, []string{
@@ -83,16 +83,16 @@ var rules = []rule{
 		"7 alone 200 49:cut 193:force,0",
 	}},
 	{"force-keep", "P13, P18: a forced claim in the history is treated like any other claim", Off{KeepForced: true}, []string{
-		"4 whole 200 20:third 45:isle,1 45:burst,24 65:third- 68:third- 70:force,1 71:crash,0",
+		"20 whole 200 20:third 45:isle,1 45:burst,24 65:third- 68:third- 70:force,1 71:crash,0",
 		"5 whole 200 20:third 45:isle,0 45:burst,24 65:third- 68:third- 70:force,0 71:crash,1",
 	}},
 	{"order", "P7, P18: a member appends on an order, before its own compare-and-swap", Off{OrderSwap: true}, []string{
 		"12 joining 200 99:fuse,0,37 103:force,0 111:force,0 117:arb,0,2",
-		"141 alone 200 43:off,0 52:force,1 58:arb,1,2 58:force,0",
+		"22 alone 200 43:off,0 52:force,1 58:arb,1,2 58:force,0",
 	}},
 	{"place", "P18: a forced append is made in place, where a crash can interrupt it", Off{InPlace: true}, []string{
-		"122 whole 200 18:trap,1,18 29:burst,6 29:burst,3 30:cut 107:heal,0 127:cut 138:arb,0,1 140:force,0 153:arbup 158:afuse,0,9 180:heal,0",
-		"395 whole 200 18:trap,1,14 29:burst,6 29:burst,3 30:cut 106:heal,0 127:cut 138:arb,0,1 140:force,0 153:arbup 158:afuse,0,6 180:heal,0",
+		"62 whole 200 18:trap,1,18 29:burst,6 29:burst,3 30:cut 107:heal,0 127:cut 138:arb,0,1 140:force,0 153:arbup 158:afuse,0,9 180:heal,0",
+		"113 whole 200 18:trap,1,14 29:burst,6 29:burst,3 30:cut 106:heal,0 127:cut 138:arb,0,1 140:force,0 153:arbup 158:afuse,0,6 180:heal,0",
 	}},
 	{"void", "P18: an order counts although the pair was whole under it", Off{VoidOrder: true}, []string{
 		"1 whole 200 10:force,0 60:third 80:isle,0",
@@ -110,24 +110,23 @@ var rules = []rule{
 		"2 whole 200 0:live,0 27:cut",
 	}},
 	{"live-vote", "P31: the member only learns the term, and does not vote", Off{Live: LiveOff{Vote: true}}, []string{
-		"1192 whole 120 0:live,0 30:between,0,2,0,11 40:cut",
-		"1682 whole 120 0:live,0 30:between,0,2,0,10 40:cut",
+		"118 whole 120 0:live,0 30:between,0,2,0,11 40:cut",
+		"2590 whole 120 0:live,0 30:between,0,2,0,10 40:cut",
 	}},
 	{"live-vote-saved", "P31: the removal is sent before the vote is on disk", Off{Live: LiveOff{VoteSaved: true}}, []string{
-		"587 whole 140 0:live,1 30:between,1,1,7,39 40:pause,0,24 64:burst,1 65:cut",
-		"74 whole 140 0:live,0 30:between,0,1,7,39 40:pause,1,27 69:burst,1 70:cut 70:kill,0",
+		"72 whole 140 0:live,1 30:between,1,1,7,39 40:pause,0,24 64:burst,1 65:cut",
+		"8 whole 140 0:live,0 30:between,0,1,7,39 40:pause,1,27 69:burst,1 70:cut 70:kill,0",
 	}},
 	{"live-end", "P31: the log's end is not compared after the vote", Off{Live: LiveOff{End: true}}, []string{
 		"14 whole 140 0:live,1 30:between,1,1,7,39 40:pause,0,24 64:burst,1 65:cut 65:kill,1",
-		"74 whole 140 0:live,0 30:between,0,1,7,39 40:pause,1,27 69:burst,1 70:cut 70:kill,0",
+		"8 whole 140 0:live,0 30:between,0,1,7,39 40:pause,1,27 69:burst,1 70:cut 70:kill,0",
 	}},
 	{"live-removal-saved", "P31: the commit is sent before the removal is on disk", Off{Live: LiveOff{RemovalSaved: true}}, []string{
 		"2 whole 120 0:live,1 30:between,1,2,4,5 30:between,1,3,6,14 40:cut",
-		"1 whole 120 0:live,0 30:between,0,2,4,5 30:between,0,3,6,14 40:cut",
+		"4 whole 120 0:live,0 30:between,0,2,4,5 30:between,0,3,6,14 40:cut",
 	}},
 	{"live-give-back", "P21: a live claim is given back, and its messages arrive after that", Off{Live: LiveOff{GiveBack: true}}, []string{
-		"5 whole 200 0:live,1 40:between,1,3,8,12 40:cut 94:undud,1 100:echo,1,0",
-		"771 whole 200 0:live,0 35:between,0,3,8,24 35:pause,1,37 120:undud,0 122:echo,0,0",
+		"2 whole 200 0:live,1 40:between,1,3,8,12 40:cut 94:undud,1 100:echo,1,0",
 	}},
 	{"read-back", "P1: a claim counts without being read back", Off{ReadBack: true}, []string{
 		"12 whole 200 40:swallow,0,200 40:cut 60:afuse,0,30",

@@ -33,7 +33,7 @@ func (s *site) committedAlone() bool {
 // does not count.
 func (a *agent) checkLeftToWork(act *failover.Action) {
 	s := a.s
-	impatient := act.For == failover.ToStopForClaim || act.For == failover.ToRestart
+	impatient := act.For == failover.ToStopForClaim
 	seen := a.st.Obs.StartID == a.inc()
 	if impatient && seen && s.n != nil && s.n.busyTo > s.w.now && s.n.startedAlone {
 		s.w.violation("%s stops a survivor that is applying its log", s.name)

@@ -10,7 +10,7 @@ import (
 var purposes = map[failover.ActionKind][]failover.Operation{
 	failover.Stop: {failover.ToStopForClaim, failover.ToRunOrder, failover.ToGiveBack,
 		failover.ToRejoin, failover.ToStopOnLoss, failover.ToKeepDown, failover.ToFinishClaim},
-	failover.Restart:            {failover.ToRestart, failover.ToRestartRaft},
+	failover.Restart:            {failover.ToRestartRaft},
 	failover.Halt:               {failover.ToKeepDown},
 	failover.Evict:              {failover.ToKeepDown},
 	failover.TransferLeadership: {failover.ToTransfer, failover.ToPrefer},
