@@ -56,7 +56,8 @@ func RewriteID(lg *zap.Logger, walDir string, newID uint64) (aside string, err e
 
 // RewriteIDFrom is RewriteID without the segments that etcd may purge once it has the snapshot at
 // this index, which is that of the log's Summary. They stay in the old log.
-func RewriteIDFrom(lg *zap.Logger, walDir string, newID, snapshot uint64) (aside string, err error) {
+func RewriteIDFrom(lg *zap.Logger, walDir string,
+	newID, snapshot uint64) (aside string, err error) {
 	walDir = filepath.Clean(walDir)
 	defer guard("rewrite WAL", walDir, &err)
 	lg = nonFatal(lg)

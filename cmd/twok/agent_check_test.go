@@ -65,7 +65,7 @@ func TestAgentCheckUsage(t *testing.T) {
 	}
 
 	runCheck(ui.ExitUsage, with("--json")...)
-	runCheck(ui.ExitUsage, with("--check", "--claim-after", "900ms", "--election-timeout", "1s")...)
+	runCheck(ui.ExitUsage, with("--check", "--claim-after", "400ms", "--election-timeout", "1s")...)
 	runCheck(ui.ExitUsage, with("--check", "--head-start", "1h")...)
 	runCheck(ui.ExitUsage, "--check", "--data-dir", dir)
 	runCheck(ui.ExitUsage, "--check", "--data-dir", dir, "--arbiter", "ftp://x/y")

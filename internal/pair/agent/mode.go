@@ -32,7 +32,7 @@ var withheld = map[failover.ActionKind]string{
 	failover.SendRemoval:        "have etcd append the other member's removal",
 	failover.SendCommit:         "have etcd commit that removal",
 	failover.Undo:               "undo an append to the WAL",
-	failover.Restart:            "restart etcd, because its Raft has other voters than its member list",
+	failover.Restart:            "restart etcd to fix Raft's voters",
 	failover.RepairRaft:         "repair Raft's voters in a snapshot",
 	failover.Halt:               "stop the etcd that has handed over",
 	failover.RemoveLearner:      "remove a learner from the survivor's member list",

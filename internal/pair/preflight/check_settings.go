@@ -48,6 +48,10 @@ func checkTiming(f *Facts) check.Result {
 	switch {
 	case s.ClaimAfter <= 0:
 		return unchecked("", "not checked: claim-after is not known")
+	case p.FlagsErr == nil && max(s.ClaimAfter, s.Election) < p.Flags.Election:
+		return refuse("omit --election-timeout and restart the agent, or raise --claim-after",
+			"the agent assumes %v, but etcd's election timeout is %v: with claim-after %v, a lease could "+
+				"expire early after a takeover", s.Election, p.Flags.Election, s.ClaimAfter)
 	case p.FlagsErr == nil && s.Election < p.Flags.Election:
 		return warn("set --election-timeout to etcd's value, or omit it in supervise mode",
 			"the agent assumes an election timeout of %v, but etcd has %v", s.Election, p.Flags.Election)

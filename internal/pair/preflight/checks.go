@@ -170,9 +170,9 @@ var checks = []Check{
 		Meaning: "the member is armed; otherwise the check reports the reason",
 		Remedy:  "see the reason's own remedy"},
 	{Name: "timing", Bars: true, evaluate: checkTiming, Is: ofProcess, heading: "Timing",
-		Meaning: "claim-after is at least etcd's actual election timeout. The check warns if it is too " +
-			"short for the measured round trips to the other member or to the arbiter, or if it is less " +
-			"than two election timeouts while --weight is set",
+		Meaning: "the agent knows etcd's actual election timeout, or claim-after is at least that " +
+			"long. The check warns if claim-after is too short for the measured round trips to the other " +
+			"member or to the arbiter",
 		Remedy: "raise --claim-after"},
 	{Name: "clock", evaluate: checkClock,
 		Meaning: "the record's timestamp is not ahead of the local clock: failover does not depend on " +
