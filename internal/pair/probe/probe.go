@@ -108,6 +108,8 @@ type progress struct {
 	expected []byte   // what the register must hold
 	older    int      // turns up to this number are older than the expected value
 	late     [][]byte // of races without a winner: swaps from this version that may still be applied
+	// shown is the version that readByAll has seen since the last race, and spares the next a read.
+	shown    arbiter.Version
 	won      int
 	repeated int
 	stormed  int  // swaps applied in the storm
@@ -216,18 +218,21 @@ func (p *prober) run(ctx context.Context) (*Problem, error) {
 		return bad, nil
 	}
 	for p.won < p.cfg.Rounds {
-		b, v, err := p.read(ctx, p.clients[p.won%p.cfg.Clients])
-		if err != nil {
-			return nil, err
+		if !p.shown.Exists() {
+			b, v, err := p.read(ctx, p.clients[p.won%p.cfg.Clients])
+			if err != nil {
+				return nil, err
+			}
+			if indexOf(p.late, b) >= 0 {
+				p.expected = b
+				p.late = nil
+			}
+			if bad, err := p.evaluateRead(b, v); bad != nil || err != nil {
+				return bad, err
+			}
+			p.shown = v
 		}
-		if indexOf(p.late, b) >= 0 {
-			p.expected = b
-			p.late = nil
-		}
-		if bad, err := p.evaluateRead(b, v); bad != nil || err != nil {
-			return bad, err
-		}
-		if bad, err := p.race(ctx, v); bad != nil || err != nil {
+		if bad, err := p.race(ctx, p.shown); bad != nil || err != nil {
 			return bad, err
 		}
 	}
@@ -374,6 +379,9 @@ func (p *prober) readByAll(ctx context.Context) (*Problem, error) {
 				bad[i], err = p.evaluateRead(b, v)
 			}
 			errs[i] = err
+			if i == p.won%p.cfg.Clients {
+				p.shown = v
+			}
 		})
 	}
 	g.Wait()

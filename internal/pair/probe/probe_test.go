@@ -99,6 +99,34 @@ func (b *broken) CompareAndSwap(ctx context.Context, prev arbiter.Version, next 
 	return b.swap(b, ctx, prev, next)
 }
 
+// Each installation waits for two probes, so on a distant store each round trip counts.
+func TestRoundTripsOfRace(t *testing.T) {
+	const read, swap = time.Second, time.Second + time.Millisecond
+	roundTrips := func(rounds int) int {
+		m := arbitertest.NewMemory()
+		cfg := config(func() (arbiter.Register, error) {
+			return &broken{c: m.Client(),
+				read: func(b *broken, ctx context.Context) ([]byte, arbiter.Version, error) {
+					time.Sleep(read)
+					return b.c.Read(ctx)
+				},
+				swap: func(b *broken, ctx context.Context, prev arbiter.Version, next []byte) error {
+					time.Sleep(swap)
+					return b.c.CompareAndSwap(ctx, prev, next)
+				}}, nil
+		})
+		cfg.Rounds = rounds
+		rep, err := inMemory(t, cfg)
+		if err != nil || rep.Problem != nil || rep.Rounds != rounds {
+			t.Fatalf("%+v, %v", rep, err)
+		}
+		return int(rep.Took / read)
+	}
+	if got := roundTrips(10) - roundTrips(5); got != 5*2 {
+		t.Errorf("five races take %d round trips, want a swap and a read each", got)
+	}
+}
+
 // Each store with one fault is refused, by name.
 func TestBrokenStores(t *testing.T) {
 	type readFunc = func(*broken, context.Context) ([]byte, arbiter.Version, error)

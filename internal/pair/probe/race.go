@@ -18,6 +18,7 @@ func (p *prober) race(ctx context.Context, from arbiter.Version) (*Problem, erro
 	if p.writeInterval > 0 && !clock.Sleep(ctx, p.writeInterval) {
 		return nil, ctx.Err()
 	}
+	p.shown = arbiter.Absent
 	n := p.cfg.Clients
 	values := make([][]byte, n)
 	errs := make([]error, n)
@@ -45,11 +46,12 @@ func (p *prober) race(ctx context.Context, from arbiter.Version) (*Problem, erro
 	start.Done()
 	done.Wait()
 	close(stop)
-	if bad := <-seen; bad != nil {
-		return bad, nil
-	}
 	won := p.won
-	if bad, err := p.evaluateRace(ctx, from, before, older, values, errs); bad != nil || err != nil {
+	bad, err := p.evaluateRace(ctx, from, before, older, values, errs)
+	if torn := <-seen; torn != nil { // only now, because the reader's last call may have just begun
+		return torn, nil
+	}
+	if bad != nil || err != nil {
 		return bad, err
 	}
 	if p.won > won {
@@ -117,6 +119,15 @@ func (p *prober) evaluateRace(ctx context.Context, from arbiter.Version, before 
 		return problem(TwoWinners, "of %d conditional writes from one version, made at the same time, "+
 			"%d got a success response", p.cfg.Clients, len(winners)), nil
 	}
+	if len(winners) == 1 {
+		p.expected = values[winners[0]]
+		p.older = older
+		p.late = nil
+	}
+	if len(winners) == 1 && len(unknown) == 0 { // no outcome has to be settled by a read first
+		p.won++
+		return p.readByAll(ctx)
+	}
 	b, v, err := p.read(ctx, p.clients[0])
 	if err != nil {
 		return nil, err
@@ -128,9 +139,6 @@ func (p *prober) evaluateRace(ctx context.Context, from arbiter.Version, before 
 		return problem(TwoWinners, "one of %d conditional writes from one version got a success "+
 			"response, but another one was applied after it", p.cfg.Clients), nil
 	case len(winners) == 1:
-		p.expected = values[winners[0]]
-		p.older = older
-		p.late = nil
 		if bad, err := p.evaluateRead(b, v); bad != nil || err != nil {
 			return bad, err
 		}
