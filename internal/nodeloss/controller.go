@@ -24,6 +24,9 @@ const (
 	slowInterval  = 5 * time.Second
 	// slowPerNode stretches the slow rounds in a large cluster, since each one reads all nodes.
 	slowPerNode = 100 * time.Millisecond
+	// quickPerPod stretches the quick rounds around the loss of hundreds of pods, since each one
+	// reads them and their stand-ins. An act that has ended still starts a round at once.
+	quickPerPod = time.Millisecond
 	// The times between two reads beside the loop.
 	quickRefresh = time.Second
 	slowRefresh  = 20 * time.Second
@@ -54,6 +57,7 @@ type controller struct {
 	history   history
 	plan      plan // of the last round
 	nodes     int
+	pods      int
 }
 
 // Run does a node's part until ctx ends.
@@ -73,6 +77,7 @@ func Run(ctx context.Context, cfg Config, log *zap.Logger, metrics Metrics) {
 	c.loop(ctx)
 	c.probes.Wait()
 	c.executor.running.Wait()
+	c.executor.closeSpare()
 	c.executor.commands.running.Wait()
 	c.api.Close()
 }
@@ -110,14 +115,17 @@ func (c *controller) isQuick() bool { return time.Since(c.changedAt) < quickFor 
 func (c *controller) loop(ctx context.Context) {
 	for ctx.Err() == nil {
 		err := c.round(ctx)
+		c.executor.closeSpare()
 		c.errors.note("the search for lost nodes", err)
 		c.reporter.reportDone(c.executor.takeDone())
 		wait := max(slowInterval, time.Duration(c.nodes)*slowPerNode)
 		if err != nil {
 			c.changedAt = time.Now()
 		}
-		if err != nil || c.plan.awaitsAnswer || c.plan.busy && c.isQuick() {
+		if err != nil || c.plan.awaitsAnswer {
 			wait = quickInterval
+		} else if c.plan.busy && c.isQuick() {
+			wait = min(wait, max(quickInterval, time.Duration(c.pods)*quickPerPod))
 		}
 		if pause, isThrottled := kube.Throttled(err); isThrottled {
 			clock.Sleep(ctx, pause-wait) // which no probe cuts short
@@ -153,6 +161,7 @@ func (c *controller) round(ctx context.Context) error {
 		return err
 	}
 	c.nodes = len(v.nodes)
+	c.pods = len(v.pods) + len(v.standIns)
 	v.catalog = c.catalog.latest()
 	v.census = c.census.latest()
 	v.etcd = c.etcd.latest()

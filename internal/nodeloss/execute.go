@@ -37,6 +37,9 @@ type executor struct {
 	outdated map[types.UID]string
 	failures map[actKey]failure
 	done     []act // since the last call of takeDone
+	// spare are the clients of writes that were answered, for those of the next round. None is kept
+	// for longer, because an idle connection may lead to the apiserver that is lost next.
+	spare []*kube.Client
 }
 
 type failure struct {
@@ -66,16 +69,47 @@ func (e *executor) execute(ctx context.Context, api *kube.Client, acts []act) {
 		default:
 			counts[a.kind]++
 			e.underWay[uid] = a.kind
-			own := api.Fork()
-			own.Timeout = kube.AdmissionTimeout
+			own := e.takeClient(api)
 			e.running.Go(func() {
-				defer own.Close()
-				if err := write(ctx, own, a); ctx.Err() == nil {
+				err := write(ctx, own, a)
+				e.release(own, err)
+				if ctx.Err() == nil {
 					e.finish(a, err)
 				}
 			})
 		}
 	}
+}
+
+func (e *executor) takeClient(api *kube.Client) (own *kube.Client) {
+	if len(e.spare) == 0 {
+		own = api.Fork()
+		own.Timeout = kube.AdmissionTimeout
+		return own
+	}
+	own = e.spare[0]
+	e.spare = e.spare[1:]
+	return own
+}
+
+// release drops a client after a failure, because the loop may have found a better way by now.
+func (e *executor) release(own *kube.Client, err error) {
+	if err != nil && !kube.IsConflict(err) {
+		own.Close()
+		return
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.spare = append(e.spare, own)
+}
+
+func (e *executor) closeSpare() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, own := range e.spare {
+		own.Close()
+	}
+	e.spare = nil
 }
 
 // closeConnections is not repeated after a failure, because the clients have their own timeouts.
