@@ -3,6 +3,8 @@ package facts
 import (
 	"context"
 	"fmt"
+	"slices"
+	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -47,8 +49,12 @@ func ReadSurvey(ctx context.Context, a API) (s *Survey, err error) {
 	return s, nil
 }
 
-// trialTime keeps slow webhooks, or very many Deployments, from holding a check up.
-const trialTime = 10 * time.Second
+const (
+	// trialTime keeps slow webhooks, or very many Deployments, from holding a check up.
+	trialTime = 10 * time.Second
+	// trialsAtOnce lets hundreds fit into that time, although each waits for the other site's etcd.
+	trialsAtOnce = 8
+)
 
 // TryStandIns makes the watcher's dry run for each only replica, with the watcher's own account. So
 // it meets whatever would reject the real one: a quota, a policy, or a missing PriorityClass.
@@ -60,19 +66,35 @@ func (s *Survey) TryStandIns(ctx context.Context, api API) {
 	if api.Open() != nil {
 		return // no watcher runs here, which another check reports
 	}
-	for _, p := range s.Pods {
-		o := placement.Origin{Pod: p.UID, Set: placement.ParentOf(p).UID,
-			Avoids: []string{p.Spec.NodeName}}
-		isOnly := kube.Serves(p) && s.Catalog.Workloads[o.Set].Replicas == 1
-		if !isOnly || s.Catalog.TreatmentOf(p).Way != placement.Replaced {
-			continue
-		}
-		_, err := nodeloss.TryStandIn(ctx, api.Client, p, placement.StandInName(p, s.Pods), o)
-		if err != nil && ctx.Err() != nil {
-			err = fmt.Errorf("the dry runs took longer than %v", trialTime)
-		}
+	pods := slices.DeleteFunc(slices.Clone(s.Pods), func(p *corev1.Pod) bool {
+		isOnly := kube.Serves(p) && s.Catalog.Workloads[placement.ParentOf(p).UID].Replicas == 1
+		return !isOnly || s.Catalog.TreatmentOf(p).Way != placement.Replaced
+	})
+	errs := make([]error, len(pods))
+	var trying sync.WaitGroup
+	for first := range trialsAtOnce {
+		trying.Go(func() {
+			own := api.Fork()
+			defer own.Close()
+			for i := first; i < len(pods); i += trialsAtOnce {
+				errs[i] = s.tryStandIn(ctx, own, pods[i])
+			}
+		})
+	}
+	trying.Wait()
+	for i, err := range errs {
 		if err != nil {
-			s.Rejected[kube.NameOf(p)] = err
+			s.Rejected[kube.NameOf(pods[i])] = err
 		}
 	}
+}
+
+func (s *Survey) tryStandIn(ctx context.Context, api *kube.Client, p *corev1.Pod) error {
+	o := placement.Origin{Pod: p.UID, Set: placement.ParentOf(p).UID,
+		Avoids: []string{p.Spec.NodeName}}
+	_, err := nodeloss.TryStandIn(ctx, api, p, placement.StandInName(p, s.Pods), o)
+	if err != nil && ctx.Err() != nil {
+		return fmt.Errorf("the dry runs took longer than %v", trialTime)
+	}
+	return err
 }

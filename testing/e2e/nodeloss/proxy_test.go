@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -39,14 +40,27 @@ type proxy struct {
 	m           *machine
 	server      *httptest.Server
 	next        http.RoundTripper
+	connections atomic.Int32
 	dropsWrites atomic.Bool // and lets the process believe that they have succeeded
 }
 
 func (m *machine) newProxy(next http.RoundTripper) *proxy {
 	p := &proxy{m: m, next: next}
 	forward := &httputil.ReverseProxy{Rewrite: p.confine, Transport: p, ErrorLog: quiet}
-	p.server = m.s.serve(nil, forward.ServeHTTP)
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	m.s.must(err)
+	p.server = m.s.serve(counting{listener, &p.connections}, forward.ServeHTTP)
 	return p
+}
+
+type counting struct {
+	net.Listener
+	accepted *atomic.Int32
+}
+
+func (l counting) Accept() (net.Conn, error) {
+	defer l.accepted.Add(1)
+	return l.Listener.Accept()
 }
 
 func (p *proxy) client(token string) kube.Client {
@@ -95,6 +109,10 @@ func (p *proxy) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func (p *proxy) forwardRead(r *http.Request) (*http.Response, error) {
 	s := p.m.s
+	pace := pace
+	if s.isUnpaced {
+		pace = 0
+	}
 	switch list := path.Base(r.URL.Path); {
 	case r.URL.Query().Get("continue") != "":
 	case list == "leases" && r.URL.Query().Has("resourceVersion"): // the poll beside the loop

@@ -50,6 +50,7 @@ type scenario struct {
 	port       uint16 // of each machine, for its kubelet and its apiserver
 	settings   nodeloss.Settings
 	seesAll    bool // the proxy does not confine lists to the namespace
+	isUnpaced  bool // the proxy does not delay lists
 	etcd       *store
 	logger     *zap.Logger
 	logs       *observer.ObservedLogs
