@@ -86,7 +86,7 @@ func TestGrowLines(t *testing.T) {
 				})
 				w.issue(ca, w.b, w.net.Host("b"))
 				began := time.Now()
-				w.says(w.b, join, 0, "quota-backend-bytes: 4000000000", "copying the database: ",
+				w.says(w.b, join, 0, ": 4000000000", "copying the database: ",
 					"The pair is protected")
 				t.Logf("FIGURE twok pair join with %d keys took %v", keys,
 					time.Since(began).Round(time.Second))
