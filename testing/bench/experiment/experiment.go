@@ -36,7 +36,7 @@ type Experiment struct {
 func All() []Experiment {
 	return []Experiment{cuts(), commitLag(), promotionHole(), baselines(), floor(), handOver(),
 		returnCost(), distant(), distantRejoin(), control(), steadyState(), rest(),
-		memory()}
+		memory(), commands()}
 }
 
 // Select returns the experiments of these names, all if there are none.
