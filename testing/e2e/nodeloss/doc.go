@@ -4,6 +4,7 @@
 //	make check STEP=test-nodeloss      # the scenarios, side by side on one control plane
 //	make check STEP=mutants-nodeloss   # the scenario that a planted fault names notices it
 //	make bench BENCH=Heap              # the controller's heap with 5,000 pods
+//	make bench BENCH=Deployments       # its time, CPU and connections with 50 and 500 lost pods
 //
 // The tests play the kubelets and the state of etcd. No node controller runs, because it acts by
 // the clock. Each scenario has its own Nodes and namespace, and a proxy that shows its watchers
