@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
@@ -56,12 +57,21 @@ func (d *Dialer) HasRemoved(ctx context.Context, peerURL string,
 	return code == http.StatusGone, err
 }
 
-// ResetAppendStream makes a leader drop the appends that it has queued for a member. It asks for
-// that member's stream of appends, which ends the one that there is, and hangs up. The member
+// ResetStreams makes a leader drop the messages that it has queued for a member. It asks for that
+// member's two streams, which ends the ones that there are, and hangs up. The member
 // connects again by itself. To Raft that is a loss of messages, and no message is sent.
-func (d *Dialer) ResetAppendStream(ctx context.Context, leaderURL string,
+func (d *Dialer) ResetStreams(ctx context.Context, leaderURL string,
 	cluster, leader, member uint64) error {
-	path := "/raft/stream/msgapp/" + strconv.FormatUint(member, 16)
+	var g errgroup.Group
+	for _, stream := range []string{"msgapp", "message"} {
+		path := "/raft/stream/" + stream + "/" + strconv.FormatUint(member, 16)
+		g.Go(func() error { return d.resetStream(ctx, leaderURL, path, cluster, leader) })
+	}
+	return g.Wait()
+}
+
+func (d *Dialer) resetStream(ctx context.Context, leaderURL, path string,
+	cluster, leader uint64) error {
 	target := strings.TrimSuffix(leaderURL, "/") + path
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
 	if err != nil {

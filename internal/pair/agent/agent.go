@@ -67,8 +67,8 @@ type Agent struct {
 	// hashMismatchID is the member ID under which etcd's own hashes have differed, so that the
 	// survivor's writes are not blocked by a second hash with the same result.
 	hashMismatchID uint64
-	// dropped is what a learner had applied at its start, or at the last dropQueuedAppends.
-	dropped       struct{ learner, index uint64 }
+	// appendIsLate says that the learner has applied nothing for a while. It outlasts a comparison.
+	appendIsLate bool
 	writeTimeouts adaptiveTimeouts
 
 	stopWorkers func() // ends what startWorkers has started, and waits for it

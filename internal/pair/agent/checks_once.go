@@ -93,7 +93,7 @@ func Check(ctx context.Context, cfg Config) (rs []check.Result, err error) {
 		}
 		a.inspector.Inspect(ctx, &f, true)
 	}
-	a.cfg().Progress("the arbiter, by probing its store, which takes as long as sixty requests")
+	a.cfg().Progress("the arbiter, by probing its store, which takes as long as forty requests")
 	a.inspectArbiter(ctx, &f)
 	f.Now = time.Now() // the probe of a distant store is long, and the record may be written meanwhile
 	id := f.Etcd.Member

@@ -185,23 +185,26 @@ func (a *Agent) catchUp(ctx context.Context, survivor *clientv3.Client, peerURLs
 		if err != nil {
 			return 0, err
 		}
+		running := a.poller.Observation().Etcd != failover.EtcdUnreachable
 		before := a.appliedIndex()
 		wait := catchUpTimeouts[min(n, len(catchUpTimeouts)-1)]
-		if st := a.awaitRevision(ctx, wait, learner, written.Revision); st != nil {
+		st := a.awaitRevision(ctx, wait, learner, written.Revision)
+		switch arrived := st != nil || a.appliedIndex() > before; {
+		case !arrived:
+			a.appendIsLate = running
+		case a.appendIsLate:
+			// Its copies follow it. Any sooner, the append itself would have been dropped.
+			a.appendIsLate = false
+			st = nil
+			if err := a.dropQueuedAppends(ctx, survivor, peerURLs, learner); err != nil {
+				a.log.Debug("the survivor keeps the appends that it has queued", zap.Error(err))
+			}
+		}
+		if st != nil {
 			return st.DbSize, nil
 		}
 		if ctx.Err() != nil {
 			return 0, rejoin.ErrNotCaughtUp
-		}
-		switch applied := a.appliedIndex(); {
-		case a.dropped.learner != learner:
-			a.dropped.learner, a.dropped.index = learner, applied
-		case applied == before && applied > a.dropped.index:
-			// An append has arrived, and only its copies follow. Any sooner, it would be dropped itself.
-			a.dropped.index = applied
-			if err := a.dropQueuedAppends(ctx, survivor, peerURLs, learner); err != nil {
-				a.log.Debug("the survivor keeps the appends that it has queued", zap.Error(err))
-			}
 		}
 	}
 }
@@ -234,9 +237,13 @@ func (a *Agent) awaitRevision(ctx context.Context, wait time.Duration, id uint64
 
 // dropQueuedAppends helps a learner on a slow link (P12). Until the learner has acknowledged a
 // first append, the leader sends it again at each heartbeat, up to 1 MB each time. So while one
-// copy takes four seconds, forty more queue up, and all newer entries wait behind them.
+// copy takes four seconds, forty more queue up, and all newer entries wait behind them. So do
+// the heartbeats, if the stream of appends was not open yet.
 func (a *Agent) dropQueuedAppends(ctx context.Context, survivor *clientv3.Client,
 	peerURLs []string, learner uint64) error {
+	// The wait for the learner may have used up its time.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), memberTimeout)
+	defer cancel()
 	list, err := survivor.MemberList(ctx)
 	if err != nil {
 		return err
@@ -249,7 +256,7 @@ func (a *Agent) dropQueuedAppends(ctx context.Context, survivor *clientv3.Client
 	cluster := list.Header.ClusterId
 	leader := list.Header.MemberId
 	_, _, err = etcdapi.First(ctx, peerURLs, func(ctx context.Context, url string) (bool, error) {
-		return true, a.cfg().Dialer.ResetAppendStream(ctx, url, cluster, leader, learner)
+		return true, a.cfg().Dialer.ResetStreams(ctx, url, cluster, leader, learner)
 	})
 	return err
 }

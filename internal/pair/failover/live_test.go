@@ -38,13 +38,16 @@ func (r *liveRun) kinds() (kinds []ActionKind) {
 	return kinds
 }
 
-var (
-	liveEnd     = baseData().Last
-	liveRemoval = arbiter.Position{Index: liveEnd.Index + 1, Term: baseData().Term + 1}
-	liveClaim   = Claim(baseRecord(), baseData(), "", Stamp{Nonce: "mine"})
+// liveData are those of an etcd that has stepped down.
+func liveData() Data { return edited(baseData(), func(d *Data) { d.Term++ }) }
 
-	afterVote    = RaftState{Term: liveRemoval.Term, Vote: candidate, Commit: baseData().Commit, Last: liveEnd}
-	afterRemoval = RaftState{Term: liveRemoval.Term, Vote: candidate, Commit: baseData().Commit, Last: liveRemoval}
+var (
+	liveEnd     = liveData().Last
+	liveRemoval = arbiter.Position{Index: liveEnd.Index + 1, Term: liveData().Term + 1}
+	liveClaim   = Claim(baseRecord(), liveData(), "", Stamp{Nonce: "mine"})
+
+	afterVote    = RaftState{Term: liveRemoval.Term, Vote: candidate, Commit: liveData().Commit, Last: liveEnd}
+	afterRemoval = RaftState{Term: liveRemoval.Term, Vote: candidate, Commit: liveData().Commit, Last: liveRemoval}
 	afterCommit  = RaftState{Term: liveRemoval.Term, Vote: candidate, Commit: liveRemoval.Index,
 		Last: arbiter.Position{Index: liveRemoval.Index + 1, Term: liveRemoval.Term}}
 )
@@ -78,7 +81,7 @@ func liveAt(moment int) *liveRun {
 	for _, step := range []func(){
 		r.tick,
 		func() { r.read(whole, "1") },
-		func() { r.step(Event{Kind: DataRead, Outcome: Done, Data: baseData()}) },
+		func() { r.step(Event{Kind: DataRead, Outcome: Done, Data: liveData()}) },
 		func() { r.step(Event{Kind: Swapped, Outcome: Done}) },
 		func() { r.read(liveClaim, "2") },
 		func() { r.saved(afterVote) },
@@ -138,7 +141,7 @@ func TestLiveClaimIsAnOrdinaryOne(t *testing.T) {
 	restart := liveAt(atData)
 	restart.Section = RestartClaim
 	restart.Locked = true
-	restart.step(Event{Kind: DataRead, Outcome: Done, Data: baseData()})
+	restart.step(Event{Kind: DataRead, Outcome: Done, Data: liveData()})
 	want := restart.actions[0]
 	if want.Own.Mark == 0 {
 		t.Fatal("the claim with a restart cannot be given back")
@@ -153,7 +156,7 @@ func TestLiveClaimIsAnOrdinaryOne(t *testing.T) {
 func TestLiveSurprises(t *testing.T) {
 	data := func(edit func(*Data)) func(*liveRun) {
 		return func(r *liveRun) {
-			d := baseData()
+			d := liveData()
 			edit(&d)
 			r.step(Event{Kind: DataRead, Outcome: Done, Data: d})
 		}
@@ -226,7 +229,7 @@ func TestRestartAfterLive(t *testing.T) {
 	r.step(Event{Kind: MessageSaved, Outcome: Failed})
 	r.step(Event{Kind: Stopped, Outcome: Done})
 	r.read(liveClaim, "2")
-	voted := baseData()
+	voted := liveData()
 	voted.Term++
 	r.step(Event{Kind: DataRead, Outcome: Done, Data: voted})
 	swap := r.actions[0]
@@ -258,7 +261,7 @@ func TestLostLiveClaimStopsNothing(t *testing.T) {
 	}{
 		"the other member was first": {atRecord, func(r *liveRun) {
 			r.read(theirs, "2")
-			r.step(Event{Kind: DataRead, Outcome: Done, Data: baseData()})
+			r.step(Event{Kind: DataRead, Outcome: Done, Data: liveData()})
 		}, NamedOther},
 		"it won the swap": {atSwap, func(r *liveRun) {
 			r.step(Event{Kind: Swapped, Outcome: Conflict})
@@ -295,7 +298,7 @@ func TestLostLiveClaimStopsNothing(t *testing.T) {
 // P30: an etcd that has a leader again gets no message, and is not stopped.
 func TestLiveClaimEndsWithALeader(t *testing.T) {
 	for moment, reply := range map[int]Event{
-		atData:     {Kind: DataRead, Outcome: Done, Data: baseData()},
+		atData:     {Kind: DataRead, Outcome: Done, Data: liveData()},
 		atReadBack: {Kind: RecordRead, Outcome: Done, Status: Readable, Record: liveClaim},
 		atVote:     {Kind: MessageSaved, Outcome: Failed},
 		atRemoval:  {Kind: MessageSaved, Outcome: Failed},
@@ -347,7 +350,7 @@ func TestLiveClaimHasBothSlots(t *testing.T) {
 
 // The agent waits for a message until etcd has saved its result, or can no longer do so.
 func TestRaftStateAnswers(t *testing.T) {
-	before := RaftState{Term: baseData().Term, Commit: baseData().Commit, Last: liveEnd}
+	before := RaftState{Term: liveData().Term, Commit: liveData().Commit, Last: liveEnd}
 	grown := before
 	grown.Last.Index++
 	elected := afterVote

@@ -34,10 +34,11 @@ func (m *machine) unreadableLive() bool {
 }
 
 // mayClaimLive says whether a claim that the data allow is made now, beside the running etcd.
-// Otherwise it ends the claim, or has etcd step down first: an etcd that names a leader ignores a
-// request for its vote, and one that leads keeps appending to the log that was evaluated.
+// Otherwise it ends the claim, or has etcd step down first. Until the term of its last leader is
+// over, etcd may append to the log that was evaluated, or ignore the request for its vote.
 func (m *machine) mayClaimLive(ground Ground) bool {
 	s, o := &m.s, &m.s.Obs
+	termIsOver := s.Data.Term > s.Data.Last.Term
 	switch {
 	case o.Etcd == EtcdHasLeader && (!o.Stalled || s.Phase != Deciding):
 		m.endLive(NoLeader)
@@ -47,7 +48,7 @@ func (m *machine) mayClaimLive(ground Ground) bool {
 		m.fallBack(FallbackForced)
 	case s.Data.Confs.AnyAlone || s.Data.Confs.Remove[1] != 0: // the append is not just one removal
 		m.fallBack(FallbackMembers)
-	case o.Etcd != EtcdHasLeader:
+	case o.Etcd != EtcdHasLeader && (termIsOver || s.Phase != Deciding || s.SwapWhy != None):
 		return true
 	case s.SwapWhy != None: // if the claim failed too, the pair would have lost its leader in vain
 		m.abortSection(s.SwapWhy)

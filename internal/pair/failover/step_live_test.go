@@ -44,8 +44,13 @@ func stalledLive(p Phase) State {
 
 // Rules: P30.
 func TestEtcdStepsDownOnlyForAClaimThatFollows(t *testing.T) {
+	withoutLeader := func(s *State) { s.Obs.Etcd = EtcdNoLeader }
 	vary(t, stalledLive(Deciding), afterData, []variant[ending]{
 		{"a claim is allowed", unchanged, ends(Deciding, None, SendStepDown)},
+		{"etcd has no leader, and a heartbeat would change that", withoutLeader,
+			ends(Deciding, None, SendStepDown)},
+		{"nor does the store take writes", func(s *State) { withoutLeader(s); s.SwapWhy = WriteFailed },
+			ends(Claiming, None, Swap)},
 		{"the pair works again", func(s *State) { s.Obs.Stalled = false }, ends(Leaderless, NoLeader)},
 		{"it is paused", func(s *State) { s.Rec.Pause = true }, ends(Leaderless, Paused)},
 		{"the other member has won", lostToB, ends(Leaderless, NamedOther)},
@@ -75,7 +80,7 @@ func TestDataAreReadAgainAfterTheStepDown(t *testing.T) {
 	s.FreshRead = true
 	next, actions := replied(s, SendStepDown, Event{Outcome: Done})
 	same(t, "the step", endingOf(next, actions), ends(Deciding, None, ReadData))
-	next.SiteAction = NoAction
+	next.SiteAction, next.Data = NoAction, liveData()
 	same(t, "the next one", afterData(next), ends(Claiming, None, Swap))
 
 	next, actions = replied(s, SendStepDown, Event{Outcome: Failed})

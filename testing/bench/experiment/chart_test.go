@@ -24,7 +24,7 @@ func TestDowntimeChart(t *testing.T) {
 	if err := xml.Unmarshal([]byte(text), &svg); err != nil {
 		t.Fatal(err)
 	}
-	want := []string{"300,000 keys", "a pair, with a restart", "8.0 s", "three plain members", "2.0 s"}
+	want := []string{"300,000 keys", "a pair, as installed", "8.0 s", "three plain members", "2.0 s"}
 	if !slices.Equal(svg.Texts[1:], want) || len(svg.Rects) != 3 || svg.Rects[1].Width != 4*svg.Rects[2].Width {
 		t.Errorf("the chart is\n%s", text)
 	}

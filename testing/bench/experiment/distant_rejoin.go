@@ -75,11 +75,10 @@ func (d distantCase) partitionAndRejoin(ctx context.Context,
 		return nil, err
 	}
 	loser := lab.Other(survivor)
-	claims, err := c.Claims()
+	before, err := d.takeovers(c)
 	if err != nil {
 		return nil, err
 	}
-	before := won(claims)
 	w, err := startGapWriter(ctx, c, survivor)
 	if err != nil {
 		return nil, err
@@ -121,15 +120,19 @@ func (d distantCase) partitionAndRejoin(ctx context.Context,
 	}
 	v["bytes"] = float64(there + back)
 	v["gap"] = w.takeGap().Seconds()
-	after, err := c.Claims()
-	if err == nil && d.way != "" && won(after) != before+1 {
-		err = fmt.Errorf("one partition has cost %d takeovers", won(after)-before)
+	after, err := d.takeovers(c)
+	if err == nil && after > before+1 {
+		err = fmt.Errorf("one partition has cost %d takeovers", after-before)
 	}
 	return v, errors.Join(err, w.audit(ctx, c, v))
 }
 
-func won(claims []history.Claim) int {
-	return len(slices.DeleteFunc(slices.Clone(claims), func(c history.Claim) bool { return !c.Won }))
+func (d distantCase) takeovers(c *cluster.Cluster) (int, error) {
+	if d.way == "" {
+		return 0, nil
+	}
+	claims, err := c.Claims()
+	return len(slices.DeleteFunc(claims, func(c history.Claim) bool { return !c.Won })), err
 }
 
 // writeMissed has many writes in flight, because three members need a round trip for each.

@@ -77,7 +77,7 @@ var classes = map[string]class{
 	"failover.RaftState.Term": term, "failover.RaftState.Vote": plain, "failover.RaftState.Commit": index,
 
 	"explore.Site.Seen": gen, "explore.Site.Before": index, "explore.Site.Added": id,
-	"explore.Node.ID": id, "explore.Node.Term": term, "explore.Node.Vote": dead, "explore.Node.HS": index, "explore.Node.Snap": above, "explore.Node.DB": index,
+	"explore.Node.ID": id, "explore.Node.Term": term, "explore.Node.Unvoted": term, "explore.Node.Vote": dead, "explore.Node.HS": index, "explore.Node.Snap": above, "explore.Node.DB": index,
 	"explore.Node.Commit": index, "explore.Node.Applied": index, "explore.Node.Match": index, "explore.Node.Pending": index, "explore.Node.Start": start,
 	"explore.Entry.Term": term, "explore.Entry.UID": uid, "explore.Entry.ID": id, "explore.Entry.Prev": uid,
 	"explore.Token.UID": uid, "explore.Token.Gen": gen, "explore.Token.Pair": ids, "explore.Token.Term": term, "explore.Token.Entry": term,

@@ -94,6 +94,9 @@ func (w *World) receive(i int, a *failover.Action) (voted bool) {
 	n.Term = term
 	n.Leader = false
 	if a.Kind == failover.SendStepDown {
+		if newTerm {
+			n.Unvoted = term
+		}
 		return false
 	}
 	prev := int(a.After.Index)
@@ -129,6 +132,9 @@ func (w *World) receive(i int, a *failover.Action) (voted bool) {
 // dropVoidMessages forgets the messages whose term is over, and those to a former member ID.
 func (w *World) dropVoidMessages() {
 	for i := range w.Sites {
+		if n := &w.Nodes[i]; n.Unvoted != n.Term {
+			n.Unvoted = 0
+		}
 		for k, a := range w.Sites[i].Sent {
 			if n := &w.Nodes[i]; a != nil && (a.Term < uint64(n.Term) || len(n.Log) == 0) {
 				w.Sites[i].Sent[k] = nil

@@ -5,9 +5,11 @@ import "twok/internal/pair/failover"
 // Node is one abstract etcd: a Raft member and what its disk holds. Log, Term, Vote,
 // HS and DB survive a crash.
 type Node struct {
-	ID      uint64
-	Term    uint32
-	Vote    uint64
+	ID   uint64
+	Term uint32
+	Vote uint64
+	// Unvoted is Term if an agent has had it step down into that term, and it can still vote in it.
+	Unvoted uint32
 	Log     []Entry // copied on every write
 	HS      int     // commit of the hard state on disk
 	Snap    int     // what the log is read from
@@ -111,7 +113,11 @@ func (w *World) canElect(i int) (term uint32, ok bool) {
 	term = n.Term
 	for _, p := range c.Peers[:c.N] {
 		if j, ok := w.peer(p.ID); ok && !p.Learner && w.alive(j) && w.linked(i, j) {
-			term = max(term, w.Nodes[j].Term)
+			taken := w.Nodes[j].Term
+			if w.Nodes[j].Unvoted == taken && taken > 0 {
+				taken--
+			}
+			term = max(term, taken)
 		}
 	}
 	term++
@@ -149,6 +155,7 @@ func (w *World) elect(i int, lost bool) bool {
 	for _, p := range c.Peers[:c.N] {
 		if j, ok := w.peer(p.ID); ok && !p.Learner && j != i && w.grants(j, i) {
 			w.Nodes[j].Term, w.Nodes[j].Vote, w.Nodes[j].Leader = term, n.ID, false
+			w.Nodes[j].Unvoted = 0
 		}
 	}
 	if lost {

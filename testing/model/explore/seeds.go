@@ -34,13 +34,13 @@ var seeds = []struct{ name, from, moves string }{
 	// Both agents have --takeover live, and a's claim is due.
 	{"live", "whole", "live a; live b; cut; step-down a; run a"},
 	// a has read its data beside the running etcd, and has not claimed yet.
-	{"live-decided", "live", "tick a; do a arbiter ok; do a site ok"},
+	{"live-decided", "live", "tick a; do a arbiter ok; do a site ok; do a site ok; do a site ok"},
 	// a has won and read its claim back, and has not sent anything.
 	{"live-won", "live-decided", "do a arbiter ok; do a arbiter ok"},
 	// a's etcd has voted, and has the removal.
 	{"live-removal", "live-won", "do a site ok; do a site ok"},
 	// b has won, and a still takes itself for the leader.
-	{"live-follower", "whole", "live a; live b; cut; run b; tick b; do b arbiter ok; do b site ok; do b arbiter ok; do b arbiter ok"},
+	{"live-follower", "whole", "live a; live b; cut; run b; tick b; do b arbiter ok; do b site ok; do b site ok; do b site ok; do b arbiter ok; do b arbiter ok"},
 	// a still takes itself for the leader, and its agent is about to have it step down.
 	{"live-stalled", "whole", "live a; live b; cut; stalled a; stalled a; do a arbiter ok; do a site ok"},
 	// Both run 3.6, and a's agent knows nothing of Raft's voters. a has started with a Raft that does not count b.
