@@ -195,7 +195,6 @@ func (a *Agent) catchUp(ctx context.Context, survivor *clientv3.Client, peerURLs
 		case a.appendIsLate:
 			// Its copies follow it. Any sooner, the append itself would have been dropped.
 			a.appendIsLate = false
-			st = nil
 			if err := a.dropQueuedAppends(ctx, survivor, peerURLs, learner); err != nil {
 				a.log.Debug("the survivor keeps the appends that it has queued", zap.Error(err))
 			}

@@ -110,23 +110,23 @@ var rules = []rule{
 		"2 whole 200 0:live,0 27:cut",
 	}},
 	{"live-vote", "P31: the member only learns the term, and does not vote", Off{Live: LiveOff{Vote: true}}, []string{
-		"118 whole 120 0:live,0 30:between,0,2,0,11 40:cut",
-		"2590 whole 120 0:live,0 30:between,0,2,0,10 40:cut",
+		"1090 whole 120 0:live,0 0:live,1 30:between,0,2,0,6 30:between,1,2,0,6 30:between,0,0,5,4 30:between,1,0,7,4 40:cut",
+		"409 whole 120 0:live,0 0:live,1 30:between,0,2,0,7 30:between,1,2,0,7 30:between,0,0,5,1 30:between,1,0,7,1 40:cut",
 	}},
 	{"live-vote-saved", "P31: the removal is sent before the vote is on disk", Off{Live: LiveOff{VoteSaved: true}}, []string{
-		"72 whole 140 0:live,1 30:between,1,1,7,39 40:pause,0,24 64:burst,1 65:cut",
-		"8 whole 140 0:live,0 30:between,0,1,7,39 40:pause,1,27 69:burst,1 70:cut 70:kill,0",
+		"245 whole 160 0:live,0 30:between,0,1,7,42 39:hang,1,120 40:cut 67:heal,0 89:cut",
+		"2519 whole 160 0:live,0 30:between,0,1,7,69 39:hang,1,120 40:cut 70:heal,0 81:cut",
 	}},
 	{"live-end", "P31: the log's end is not compared after the vote", Off{Live: LiveOff{End: true}}, []string{
-		"14 whole 140 0:live,1 30:between,1,1,7,39 40:pause,0,24 64:burst,1 65:cut 65:kill,1",
-		"8 whole 140 0:live,0 30:between,0,1,7,39 40:pause,1,27 69:burst,1 70:cut 70:kill,0",
+		"2519 whole 160 0:live,0 30:between,0,1,7,69 39:hang,1,120 40:cut 70:heal,0 81:cut",
+		"1390 whole 160 0:live,0 30:between,0,1,7,56 39:hang,1,120 40:cut 71:heal,0 79:cut",
 	}},
 	{"live-removal-saved", "P31: the commit is sent before the removal is on disk", Off{Live: LiveOff{RemovalSaved: true}}, []string{
 		"2 whole 120 0:live,1 30:between,1,2,4,5 30:between,1,3,6,14 40:cut",
-		"4 whole 120 0:live,0 30:between,0,2,4,5 30:between,0,3,6,14 40:cut",
+		"1 whole 120 0:live,0 30:between,0,2,4,5 30:between,0,3,6,14 40:cut",
 	}},
 	{"live-give-back", "P21: a live claim is given back, and its messages arrive after that", Off{Live: LiveOff{GiveBack: true}}, []string{
-		"2 whole 200 0:live,1 40:between,1,3,8,12 40:cut 94:undud,1 100:echo,1,0",
+		"8 whole 200 0:live,1 40:between,1,3,8,12 40:cut 94:undud,1 100:echo,1,0",
 	}},
 	{"read-back", "P1: a claim counts without being read back", Off{ReadBack: true}, []string{
 		"12 whole 200 40:swallow,0,200 40:cut 60:afuse,0,30",
