@@ -36,7 +36,7 @@ func agentCommand() *cli.Command {
 		},
 		JSONUsage: "with --check: " +
 			"print one JSON object {ok, data_dir, arbiter, taken: [{name, value, from}], " +
-			"checks: [{name, state, detail, remedy}]}",
+			"checks: [{name, state, detail, remedy}], least_claim_after_ms, other_agent}",
 	}.Bind(&cli.Command{
 		Name:      agentName,
 		Usage:     "run next to one member of a pair, and take over when the other is unavailable",

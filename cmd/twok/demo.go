@@ -28,7 +28,8 @@ const (
 )
 
 func demoCommand() *cli.Command {
-	o := &demoOptions{etcdRun: "supervise", cut: demo.Cuts[0], rounds: 1, claimAfter: 3 * time.Second}
+	o := &demoOptions{etcdRun: "supervise", cut: demo.Cuts[0], rounds: 1, claimAfter: 3 * time.Second,
+		live: true}
 	return newCommand(o, &cli.Command{
 		Name:  demoName,
 		Usage: "demonstrate a failover and rejoin with a real etcd pair on this machine",
@@ -37,7 +38,7 @@ The demo then partitions the sites, restores the link, and verifies that both me
 acknowledged write.
 
    twok demo --fast --claim-after 1s --cut kill-leader --rounds 3 --json
-   twok demo --takeover live
+   twok demo --takeover restart
 
 The demo uses the etcd in PATH. If there is none, or it does not match --etcd-version, the demo
 looks for etcd-VERSION in PATH or for a binary built from a twok checkout. In a checkout (or with
@@ -95,7 +96,7 @@ func (o *demoOptions) settings() setting.Set {
 		setting.Int(&o.rounds, "rounds",
 			"fail and recover the same pair `N` times; more than one round disables the hold-down"),
 		setting.Duration(&o.claimAfter, "claim-after",
-			"`TIME` that a member waits before it takes over (outside the demo: 20s)"),
+			"`TIME` that a member waits before it takes over"),
 		setting.Duration(&o.headStart, "head-start", "extra `TIME` that the follower waits").
 			Default("500ms, or less with a short claim-after"),
 		setting.Switch(&o.live, "takeover",

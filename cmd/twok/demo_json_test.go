@@ -93,7 +93,7 @@ func TestDemoForPrograms(t *testing.T) {
 		t.Run(args, func(t *testing.T) {
 			lab.Long(t)
 			t.Parallel()
-			s := demoForPrograms(t, nil, args)
+			s := demoForPrograms(t, nil, args+" --takeover restart")
 			if s.code != 0 || s.Lost != 0 || !s.HashesEqual || s.Acked == 0 || s.FirstWrite == nil ||
 				s.WholeAfterHeal == nil || !strings.HasPrefix(s.EtcdVersion, "3.7.") {
 				t.Fatalf("exit %d: %+v", s.code, s.Result)

@@ -80,10 +80,10 @@ func TestDemo(t *testing.T) {
 	}
 }
 
-func TestDemoOfLiveTakeover(t *testing.T) {
+func TestDemoShowsTheLiveTakeover(t *testing.T) {
 	lab.Long(t)
 	t.Parallel()
-	cmd := exec.CommandContext(lab.Context(t), lab.Twok(t), "demo", "--etcd", lab.Binary(t, "3.7"), "--takeover", "live")
+	cmd := exec.CommandContext(lab.Context(t), lab.Twok(t), "demo", "--etcd", lab.Binary(t, "3.7"))
 	cmd.Env = append(os.Environ(), "TMPDIR="+t.TempDir())
 	out, err := cmd.CombinedOutput()
 	steps := `(?s) claim +claim-after has elapsed: etcd keeps running.* first-write .* takeover +etcd was not restarted: process [1-9].* 0 lost`

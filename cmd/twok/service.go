@@ -84,11 +84,12 @@ With "-- etcd FLAGS...", the unit is twok-etcd.service. It runs etcd with the en
 etcd's original unit, which becomes a second name for it. This restarts etcd, as does every later
 change.
 
-The defaults of --claim-after, --on-stop and --on-loss apply only to the first installation.
+The defaults of --takeover, --claim-after, --on-stop and --on-loss apply only to the first
+installation.
 
 ` + arbiterAccessHelp,
-		defaults: map[string]string{"on-stop": "hand-over", "on-loss": "stop",
-			"claim-after": "5s, or etcd's election timeout if that is longer"},
+		defaults: map[string]string{"on-stop": "hand-over", "on-loss": "stop", "takeover": "live",
+			"claim-after": "3s, or the other member's; more if the measured links need it"},
 		declare: func(o *installOptions) {
 			o.notStored = append(o.notStored, o.join.settings()...)
 			// The agent has no such flags. The installer stores their texts as the stores' variables.

@@ -76,13 +76,12 @@ func planAgent(ctx context.Context, in *installation) (err error) {
 	in.Optional = []string{paircert.Installed.CA(paircert.Peer),
 		paircert.Installed.CA(paircert.Client)}
 	in.Unit.Set("ReadWritePaths", systemd.Words(writes...))
-	err = in.setShippedDefaults()
-	in.sayDowntime()
-	return err
+	return in.setShippedDefaults()
 }
 
 // setShippedDefaults gives a first installation the settings of the shipped agent.env, but for its
-// examples of addresses and files.
+// examples of addresses and files. A later one must not get them: a setting that its file does not
+// name has the agent's own default.
 func (in *installation) setShippedDefaults() error {
 	if _, err := os.Stat(in.service.SettingsFile); err == nil {
 		return nil
@@ -91,18 +90,16 @@ func (in *installation) setShippedDefaults() error {
 	if err != nil {
 		return err
 	}
+	in.choosesClaimAfter = in.get("claim-after") == "" && !in.isGiven("claim-after")
+	if in.choosesClaimAfter {
+		in.timing.other = in.options.OtherAgent
+		in.setDefault("claim-after", in.timing.claimAfter().String())
+	}
 	for _, s := range in.options.Settings {
-		name := s.Name
-		value := shipped.Get(setting.Variable(name))
-		if value == "" || strings.Contains(value, "/") || s.IsSet() {
-			continue
+		value := shipped.Get(setting.Variable(s.Name))
+		if value != "" && !strings.Contains(value, "/") && !s.IsSet() {
+			in.setDefault(s.Name, value)
 		}
-		// No agent may claim before etcd can have noticed. Then a takeover takes as long as an election
-		// among three members.
-		if name == "claim-after" {
-			value = max(shippedClaimAfter, in.election).String()
-		}
-		in.setDefault(name, value)
 	}
 	return nil
 }
@@ -150,7 +147,7 @@ func (in *installation) missingArbiterFiles() string {
 // adaptTo lets the unit see etcd's files, and notes etcd's timing.
 func (in *installation) adaptTo(etcd etcdprocess.Local) {
 	e := etcdsettings.Of(etcd)
-	in.election = e.Election
+	in.timing.election = e.Election
 	for _, t := range []etcdprocess.TLS{e.Client.TLS, e.Peer.TLS} {
 		in.Unit.AllowPaths(t.Cert, t.Key, t.ClientCert, t.ClientKey, t.CA)
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,16 +20,29 @@ import (
 	"twok/internal/ui"
 )
 
+// runAgentCheck returns the report of twok agent --check, also if a check refuses.
+func (in *installation) runAgentCheck(ctx context.Context, trial *systemd.Trial, flags ...string,
+) (report agent.Report, _ error) {
+	args := slices.Concat([]string{"agent", "--check", "--json"}, flags, []string{"--"}, in.command)
+	out, err := in.runCheck(ctx, trial, args...)
+	if jerr := json.Unmarshal([]byte(out), &report); jerr != nil {
+		return report, cmp.Or(err, fmt.Errorf("parse the result of the check: %w", jerr))
+	}
+	return report, nil
+}
+
 // checkAgent runs twok agent --check, and ignores what the drop-in is about to fix.
 func checkAgent(ctx context.Context, in *installation, trial *systemd.Trial) error {
-	args := append([]string{"agent", "--check", "--json", "--"}, in.command...)
-	out, err := in.runCheck(ctx, trial, args...)
-	var report struct {
-		Taken  []etcdsettings.Setting `json:"taken"`
-		Checks []check.Result         `json:"checks"`
+	report, err := in.runAgentCheck(ctx, trial)
+	if err != nil {
+		return err
 	}
-	if jerr := json.Unmarshal([]byte(out), &report); jerr != nil {
-		return cmp.Or(err, fmt.Errorf("parse the result of the check: %w", jerr))
+	changed := in.adaptClaimAfter(report)
+	if changed { // the trial has the former value, which several checks have judged
+		report, err = in.runAgentCheck(ctx, trial, "--claim-after", in.get("claim-after"))
+	}
+	if err != nil {
+		return err
 	}
 	for i, r := range report.Checks {
 		fixedByDropIn := preflight.Is(r.Name, preflight.SetByDropIn) ||

@@ -1,45 +1,71 @@
 package install
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
-	"twok/internal/daemon/setting"
 	"twok/internal/pair/agent"
+	"twok/internal/pair/agentreport"
+	"twok/internal/pair/preflight"
 )
 
-// sayDowntime is for an etcd with a longer election timeout than its default, because the manual's
-// figures do not hold there.
-func (in *installation) sayDowntime() {
-	claimAfter := agent.Defaults().ClaimAfter
-	if d, err := setting.ParseDuration(in.get("claim-after")); err == nil {
-		claimAfter = d
-	}
-	if in.election > time.Second {
-		in.next = append(in.next, downtimeLines(claimAfter, in.election)...)
-	}
+const (
+	// shippedClaimAfter is that of agent.env.
+	shippedClaimAfter = 3 * time.Second
+	// formerClaimAfter is the least that the installer gave an agent which does not report its own.
+	formerClaimAfter = 5 * time.Second
+)
+
+// timing is what the claim-after of a first installation depends on.
+type timing struct {
+	other    *agentreport.Report // of the other member's agent; nil: it has none
+	election time.Duration       // etcd's election timeout
+	links    time.Duration       // the least claim-after for the measured links; zero: not measured
 }
 
-// downtimeLines say how long writes stop. etcd notices a lost member after one to two election
-// timeouts, and no agent claims before that.
-func downtimeLines(claimAfter, election time.Duration) []string {
-	least, most := max(claimAfter, election), max(claimAfter, 2*election)
-	downtime := fmt.Sprintf("%v to %v", least, most)
-	if least == most {
-		downtime = least.String()
+// ofPair follows the other agent, because the one with the shorter claim-after would win each
+// partition, whichever member leads.
+func (t timing) ofPair() time.Duration {
+	if t.other == nil {
+		return shippedClaimAfter
 	}
-	lines := []string{fmt.Sprintf("When a site is lost, writes stop for about %s: claim-after is %v, "+
-		"and etcd's election timeout is %v.", downtime, claimAfter, election)}
-	if shortest := max(shippedClaimAfter, election); claimAfter > shortest {
-		lines = append(lines,
-			fmt.Sprintf("--claim-after %v on both members would shorten that.", shortest))
-	}
-	if 2*election > shippedClaimAfter {
-		lines = append(lines, fmt.Sprintf("For %v, run etcd with --election-timeout 1000 and "+
-			"--heartbeat-interval 100: docs/tasks/claim-after.md#slow-timers.", shippedClaimAfter))
-	}
-	return lines
+	return cmp.Or(time.Duration(t.other.ClaimAfterMS)*time.Millisecond,
+		max(formerClaimAfter, t.election))
 }
 
-// shippedClaimAfter is that of agent.env.
-const shippedClaimAfter = 5 * time.Second
+func (t timing) claimAfter() time.Duration {
+	if t.ofPair() < t.links {
+		return preflight.AmpleClaimAfter(t.links)
+	}
+	return t.ofPair()
+}
+
+// explanation is empty for the shipped value.
+func (t timing) explanation() string {
+	switch d := t.claimAfter(); {
+	case d > t.ofPair() && t.other != nil:
+		return fmt.Sprintf("warning: the measured links need a claim-after of %v, which this member "+
+			"gets; run `twok service install agent --claim-after %[1]v` on the other one too", d)
+	case d > t.ofPair():
+		return fmt.Sprintf("claim-after is %v, which the measured links need", d)
+	case d != shippedClaimAfter:
+		return fmt.Sprintf("claim-after is %v, to match the other member", d)
+	}
+	return ""
+}
+
+// adaptClaimAfter completes the installer's choice with what the check has found.
+func (in *installation) adaptClaimAfter(found agent.Report) (changed bool) {
+	if !in.choosesClaimAfter {
+		return false
+	}
+	before := in.timing.claimAfter()
+	in.timing.other = cmp.Or(found.OtherAgent, in.timing.other)
+	in.timing.links = time.Duration(found.LeastClaimAfterMS) * time.Millisecond
+	in.Settings.Set(in.service.Variable("claim-after"), in.timing.claimAfter().String())
+	if line := in.timing.explanation(); line != "" {
+		fmt.Fprintln(in.options.Log, line)
+	}
+	return in.timing.claimAfter() != before
+}

@@ -13,6 +13,7 @@ import (
 	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/install/etcdunit"
 	"twok/internal/install/systemd"
+	"twok/internal/pair/agentreport"
 	"twok/internal/pair/preflight"
 	"twok/internal/ui"
 )
@@ -41,6 +42,9 @@ type Options struct {
 	// RecordSuffix follows the name in the join token, unless the agent has an arbiter already.
 	RecordSuffix string
 	Stage        Stage // of an agent's member
+	// OtherAgent is the first member's report, which the check may not get from a learner. It may be
+	// nil.
+	OtherAgent *agentreport.Report
 
 	// Confirm asks a person whether to do something. Nil: a script runs this, and gets no question.
 	Confirm func(ctx context.Context, action string) error
@@ -88,7 +92,9 @@ type installation struct {
 	command  []string // what the agent supervises, with the program's absolute path
 	// unsureSince is when the agent that is waited for last had another reason than vote-unsure.
 	unsureSince time.Time
-	election    time.Duration // etcd's election timeout, which is the least claim-after
+
+	timing            timing
+	choosesClaimAfter bool // this is a first installation, and the user has named none
 }
 
 // PrintInstall shows what Install would write and run, and changes nothing.

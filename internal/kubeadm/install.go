@@ -281,8 +281,7 @@ func (in *installer) planGuard(ctx context.Context) error {
 }
 
 func (in *installer) planAgent(ctx context.Context) error {
-	// Under a kubelet, and with kubeadm's corruption check, etcd's start takes many seconds.
-	defaults := map[string]string{"takeover": "live"}
+	defaults := map[string]string{}
 	if in.followsGivenPods() {
 		defaults["return-after"] = "10s" // the leadership is to follow each switchover
 	}

@@ -79,7 +79,7 @@ func newPair(t *testing.T, tls *lab.TLS, names ...string) *pair {
 func (p *pair) enforce() {
 	p.Helper()
 	for _, m := range p.members {
-		m.write(p.mode, "claim-after", "3s")
+		m.write(p.mode, "claim-after", "4s")
 		m.write(p.mode, "mode", "enforce")
 	}
 	p.armed("after the change of the settings")

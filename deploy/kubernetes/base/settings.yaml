@@ -8,8 +8,10 @@ data:
   # observe: the agents log what they would do, and change nothing. Set enforce when they have no
   # other complaint.
   mode: observe
-  # How long the pair may be without a leader before a member continues alone.
-  claim-after: 5s
+  # How long the other member may be out of reach before this one takes over.
+  claim-after: 3s
+  # The survivor's etcd keeps running in a takeover.
+  takeover: live
   # A pod that is deleted, evicted or restarted lets the other member take over first.
   on-stop: hand-over
   # After the other member took over, etcd stays stopped until it rejoins, so that clients leave it.

@@ -39,7 +39,7 @@ machine:
             args: [agent]
             env:
               - {name: TWOK_MODE, value: observe} # enforce, when both agents pass their checks
-              - {name: TWOK_CLAIM_AFTER, value: 5s}
+              - {name: TWOK_CLAIM_AFTER, value: 3s}
               # When etcd exits, Talos stops the apiserver, controller manager and scheduler.
               - {name: TWOK_TAKEOVER, value: live}
               - {name: TWOK_DATA_DIR, value: /var/lib/etcd}

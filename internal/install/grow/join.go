@@ -221,6 +221,7 @@ func (s *second) joinAlone(ctx context.Context) error {
 		values["arbiter"] = offered
 	}
 	agent := s.agentOptions(ctx, install.Joining, values, offered)
+	agent.OtherAgent = new(s.report)
 	return install.WithArbiter(ctx, agent, func(register arbiter.Register) error {
 		if _, _, err := s.cluster.readRecord(ctx, register); err != nil {
 			return err

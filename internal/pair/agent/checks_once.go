@@ -8,12 +8,16 @@ import (
 	"strings"
 	"time"
 
+	"go.uber.org/zap"
+
 	"twok/arbiter"
 	"twok/internal/clock"
 	"twok/internal/daemon"
 	"twok/internal/daemon/check"
 	etcdsettings "twok/internal/etcd/settings"
+	"twok/internal/pair/agentreport"
 	"twok/internal/pair/failover"
+	"twok/internal/pair/observe"
 	"twok/internal/pair/preflight"
 	"twok/internal/pair/probe"
 	"twok/internal/pair/statefile"
@@ -28,6 +32,10 @@ type Report struct {
 	Arbiter string                 `json:"arbiter"`
 	Taken   []etcdsettings.Setting `json:"taken"`
 	Checks  []check.Result         `json:"checks"`
+
+	// The installer chooses claim-after by these two.
+	LeastClaimAfterMS int64               `json:"least_claim_after_ms,omitempty"`
+	OtherAgent        *agentreport.Report `json:"other_agent,omitempty"`
 }
 
 // Show implements daemon.Report.
@@ -59,27 +67,23 @@ func CheckSettings(ctx context.Context, given Config, p daemon.Process) (daemon.
 	if !p.JSON {
 		cfg.Progress = func(what string) { fmt.Fprintln(p.Stderr, "checking", what) }
 	}
-	results, err := Check(ctx, cfg)
-	r := Report{DataDir: cfg.DataDir, Arbiter: cfg.ArbiterName, Checks: results,
-		Taken: append([]etcdsettings.Setting{}, cfg.Inherited.Taken...)}
-	r.OK = r.Err() == nil
-	return r, err
+	return Check(ctx, cfg)
 }
 
 // Check runs, once, the checks that an agent with this configuration runs before it arms. It needs
 // no agent and may run beside one. It stops nothing and locks nothing. It writes only the probe's
 // scratch register and, for a moment, scratch directories in the data directory. An error means
 // that the configuration is wrong or that ctx has ended.
-func Check(ctx context.Context, cfg Config) (rs []check.Result, err error) {
+func Check(ctx context.Context, cfg Config) (r Report, err error) {
 	a, err := New(cfg)
 	if err != nil {
-		return nil, err
+		return r, err
 	}
 	// Work on a copy of the state file that is never written back, because the directory's agent may
 	// be running. If the file cannot be read, a check reports that.
 	a.stateFile, _ = statefile.Copy(a.cfg().DataDir)
 	if err := a.newObservers(); err != nil {
-		return nil, err
+		return r, err
 	}
 	defer func() { err = errors.Join(err, a.local.Close(), a.cfg().client.Close()) }()
 
@@ -101,7 +105,29 @@ func Check(ctx context.Context, cfg Config) (rs []check.Result, err error) {
 		id = f.Etcd.Data
 	}
 	f.Health = preflight.InspectHealth(ctx, a.cfg().HealthListen, arbiter.KnownID(id))
-	return preflight.Run(&f), ctx.Err()
+	r = Report{DataDir: cfg.DataDir, Arbiter: cfg.ArbiterName, Checks: preflight.Run(&f),
+		Taken:             append([]etcdsettings.Setting{}, cfg.Inherited.Taken...),
+		LeastClaimAfterMS: preflight.LeastClaimAfter(&f).Milliseconds(),
+		OtherAgent:        a.otherAgent(ctx, &f)}
+	r.OK = r.Err() == nil
+	return r, ctx.Err()
+}
+
+// otherAgent returns the report of the other voter's agent, or nil.
+func (a *Agent) otherAgent(ctx context.Context, f *preflight.Facts) *agentreport.Report {
+	if f.Etcd.Err != nil || len(f.Other) != 1 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, observe.CheckTimeout)
+	defer cancel()
+	report, found, err := agentreport.ReadLocal(ctx, a.cfg().client, arbiter.FormatID(f.Other[0].ID))
+	if err != nil { // the checks of etcd's client port name the cause
+		a.log.Debug("no report of the other agent", zap.Error(err))
+	}
+	if !found {
+		return nil
+	}
+	return &report
 }
 
 // inspectArbiter probes the store, reads the record, and asks the core whether it would arm the

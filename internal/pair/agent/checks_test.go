@@ -121,13 +121,14 @@ func TestCheckChangesNothing(t *testing.T) {
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		rs, err := Check(t.Context(), Config{
+		report, err := Check(t.Context(), Config{
 			DataDir: dir, ClientURL: "http://127.0.0.1:1", PeerURL: "http://127.0.0.1:1", Etcd: silentEtcd{},
 			Arbiter: record.Client(), Scratch: func(string) (arbiter.Register, error) { return scratch.Client(), nil },
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
+		rs := report.Checks
 		state := map[string]check.Result{}
 		for _, r := range rs {
 			state[r.Name] = r
@@ -164,7 +165,7 @@ func TestCheckBesideAProbe(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			scratch := map[string]*arbitertest.Memory{}
-			rs, err := Check(t.Context(), Config{
+			report, err := Check(t.Context(), Config{
 				DataDir: t.TempDir(), ClientURL: "http://127.0.0.1:1", PeerURL: "http://127.0.0.1:1", Etcd: silentEtcd{},
 				Arbiter: arbitertest.NewMemory().Client(),
 				Scratch: func(suffix string) (arbiter.Register, error) {
@@ -183,6 +184,7 @@ func TestCheckBesideAProbe(t *testing.T) {
 			if (scratch[own] != nil) != forbidden || len(scratch) != 1 {
 				t.Errorf("it wrote %v", slices.Collect(maps.Keys(scratch)))
 			}
+			rs := report.Checks
 			if i := slices.IndexFunc(rs, func(r check.Result) bool { return r.Name == "arbiter-probe" }); rs[i].State != check.OK {
 				t.Errorf("%+v", rs[i])
 			}

@@ -84,6 +84,7 @@ func (a *Agent) nextStatus(s *failover.State, p etcdprocess.Process, now time.Ti
 		st.show(a.markStuck(st.facts.verdict(), &st.facts, s, now))
 	}
 	st.Weight = cfg.Weight
+	st.ClaimAfterMS = cfg.ClaimAfter.Milliseconds()
 	st.Takeover = failover.Takeover{Live: cfg.Live}.Way()
 	return st
 }

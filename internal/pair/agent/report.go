@@ -54,7 +54,7 @@ func (s Status) Report() agentreport.Report {
 		Version: s.Version, BinaryReplaced: s.BinaryReplaced, Notified: s.notified,
 		Weight: s.Weight, LastTakeover: s.LastTakeover, Stuck: s.Stuck,
 		Impaired: s.Impaired, Paused: s.Paused, Drain: s.Drain, LostWrites: s.LostWrites,
-		Notifications: s.Notifications, ClaimWaitMS: s.ClaimWaitMS}
+		Notifications: s.Notifications, ClaimAfterMS: s.ClaimAfterMS, ClaimWaitMS: s.ClaimWaitMS}
 	for _, c := range s.Checks {
 		isNews := c.State == check.Refused && !preflight.Is(c.Name, preflight.RepeatsReason)
 		if isNews || c.State == check.Warning {

@@ -45,9 +45,10 @@ type Status struct {
 	Settings    string     `json:"settings"` // what is wrong with a changed setting, or empty
 
 	Weight       int                  `json:"weight"`
-	ClaimWaitMS  int64                `json:"claim_wait_ms,omitempty"` // likewise
-	Impaired     bool                 `json:"impaired,omitempty"`      // likewise
-	Takeover     string               `json:"takeover"`                // the setting: restart or live
+	ClaimAfterMS int64                `json:"claim_after_ms,omitempty"` // see agentreport.Report
+	ClaimWaitMS  int64                `json:"claim_wait_ms,omitempty"`  // likewise
+	Impaired     bool                 `json:"impaired,omitempty"`       // likewise
+	Takeover     string               `json:"takeover"`                 // the setting: restart or live
 	LastTakeover agentreport.Takeover `json:"last_takeover,omitzero"`
 
 	Version string `json:"version,omitempty"` // of twok

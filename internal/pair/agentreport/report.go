@@ -40,6 +40,8 @@ type Report struct {
 	// so that the other agent need not. It is not in /health.
 	Notified bool `json:"notified,omitempty"`
 
+	// ClaimAfterMS is the setting, which a new installation at the other member takes.
+	ClaimAfterMS int64 `json:"claim_after_ms,omitempty"`
 	// ClaimWaitMS is how long the agent would wait now before it claims. The lower one goes first.
 	ClaimWaitMS int64 `json:"claim_wait_ms,omitempty"`
 	// Impaired says that this member would let the other one claim first (P20).
@@ -165,6 +167,7 @@ func outdated(old, now Report, withDetails bool) bool {
 		old.Remedy != now.Remedy || old.Weight != now.Weight || old.LastTakeover != now.LastTakeover ||
 		old.Paused != now.Paused || old.Drain != now.Drain || old.LostWrites != now.LostWrites ||
 		old.Impaired != now.Impaired || old.ClaimWaitMS != now.ClaimWaitMS ||
+		old.ClaimAfterMS != now.ClaimAfterMS ||
 		!reflect.DeepEqual(old.Offer, now.Offer) ||
 		!reflect.DeepEqual(old.Notifications, now.Notifications) ||
 		old.Stuck.Is() != now.Stuck.Is() || !slices.EqualFunc(old.Checks, now.Checks, same)

@@ -308,7 +308,7 @@ func (ins *Inspector) inspectOthers(pass context.Context, f *preflight.Facts, ms
 		if m.ID == f.Etcd.Member || m.Learner {
 			continue
 		}
-		o := preflight.Other{Name: nameOrID(m.Name, m.ID)}
+		o := preflight.Other{ID: m.ID, Name: nameOrID(m.Name, m.ID)}
 		// Each port needs a new connection, and a distant member leaves no time for one after the other.
 		var g sync.WaitGroup
 		g.Go(func() { ins.inspectPeerPort(ctx, m, &o) })

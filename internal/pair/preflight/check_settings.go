@@ -92,11 +92,19 @@ func roundTripsOf(f *Facts) (r roundTrips) {
 func (r roundTrips) forMember() time.Duration  { return roundtrip.Allowance(r.member) }
 func (r roundTrips) forArbiter() time.Duration { return probe.LeastClaimAfter(r.arbiter) }
 
-// remedy adds a tenth, so that the next measurement does not ask for more again.
+func (r roundTrips) least() time.Duration { return max(r.forMember(), r.forArbiter()) }
+
 func (r roundTrips) remedy() string {
-	least := max(r.forMember(), r.forArbiter()) * 11 / 10
-	return fmt.Sprintf("raise --claim-after to %v on both members",
-		least.Truncate(time.Second)+time.Second)
+	return fmt.Sprintf("raise --claim-after to %v on both members", AmpleClaimAfter(r.least()))
+}
+
+// LeastClaimAfter is the one below which the check "timing" warns of the measured links.
+func LeastClaimAfter(f *Facts) time.Duration { return roundTripsOf(f).least() }
+
+// AmpleClaimAfter adds a tenth to the least one and rounds it up, so that the next measurement does
+// not ask for more again.
+func AmpleClaimAfter(least time.Duration) time.Duration {
+	return (least * 11 / 10).Truncate(time.Second) + time.Second
 }
 
 // String continues a list.

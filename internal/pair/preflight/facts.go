@@ -168,6 +168,7 @@ type Etcd struct {
 
 // Other is another voter.
 type Other struct {
+	ID           uint64
 	Name         string
 	Peer, Client error  // of the probes of its peer port and its client port
 	Version      string // empty: not known

@@ -41,12 +41,22 @@ func TestGrowFromNothing(t *testing.T) {
 	w.a.Run(printed("enable --now"))
 
 	join := w.says(w.a, printed("pair init"), 0, "one member, not protected")
+	w.a.Says("cat /etc/twok/agent.env", 0, "TWOK_TAKEOVER=live", "TWOK_CLAIM_AFTER=3s")
+	// With the settings that 0.5.0 wrote, the first member keeps them, and the second one waits as long.
+	w.a.Run("sed -i '/TAKEOVER/d; s/CLAIM_AFTER=3s/CLAIM_AFTER=5s/' /etc/twok/agent.env; systemctl restart twok-agent")
+	w.a.Says("twok service install agent && ! grep TAKEOVER /etc/twok/agent.env && cat /etc/twok/agent.env", 0, "TWOK_CLAIM_AFTER=5s")
 	if join != printed("pair join") {
 		t.Errorf("the page does not have the command that is printed: %s", join)
 	}
 	w.startWriter()
 	w.undisturbed(func() { w.says(w.b, join, 0, "The pair is protected") })
 	w.b.Says("cat /etc/etcd/etcd.env", 0, `ETCD_AUTO_COMPACTION_RETENTION="1h"`)
+	w.b.Says("cat /etc/twok/agent.env", 0, "TWOK_TAKEOVER=live", "TWOK_CLAIM_AFTER=5s")
+	// The installer finds the other member's value too.
+	w.b.Says("mv /etc/twok/agent.env .; . agent.env; twok service install agent --arbiter $TWOK_ARBITER", 0,
+		"claim-after is 5s, to match the other member", "claim-after 5s, election timeout")
+	w.b.Says("cat /etc/twok/agent.env", 0, "TWOK_CLAIM_AFTER=5s")
+	w.a.Eventually("twok status") // b's report follows its agent's restart
 	for _, m := range w.members() {
 		out := m.Says("twok status", 0)
 		if strings.Contains(out, "WARNING") || strings.Contains(out, "failover") {
@@ -81,6 +91,7 @@ func TestGrowReadme(t *testing.T) {
 		m.Says(proxy, 0)
 		m.Says(printed("put hello"), 0, "OK")
 		m.Says("etcdctl get old", 0, "value")
+		m.Says("cat /etc/twok/agent.env", 0, "TWOK_TAKEOVER=live", "TWOK_CLAIM_AFTER=3s")
 		// Patroni's way, which is not gRPC.
 		m.Says(`curl -sSf 127.0.0.1:7479/v3/kv/range -d '{"key": "b2xk"}'`, 0, "dmFsdWU=")
 		if out := m.Says("twok status", 0); strings.Contains(out, "WARNING") != (m == w.b) {
@@ -112,6 +123,7 @@ func TestGrowReadme(t *testing.T) {
 	hook.Await(t, "took-over", "a")
 	w.a.Says("twok status", 1)
 	w.a.Eventually(put)
+	w.a.Says("curl -s 127.0.0.1:7380/metrics | grep ^twok_takeovers", 0, `twok_takeovers_total{way="live"} 1`)
 	w.heal()
 	hook.Await(t, "protected", "a")
 	w.b.Says("twok status", 0)

@@ -56,9 +56,7 @@ func (p *emulated) uptime() time.Duration {
 // takeOver cuts b off until the guest has taken over, and returns for how long writes stopped.
 func (p *emulated) takeOver(way string) time.Duration {
 	p.step("takeover: " + way)
-	if way == "live" {
-		p.a.Run("twok service install agent --takeover live")
-	}
+	p.a.Run("twok service install agent --takeover " + way)
 	p.armed()
 	before := p.a.Run(etcdPID)
 	p.isolate("b")

@@ -218,6 +218,7 @@ func (p *pair) liveUnderSlowManager() {
 	m.Put(slow, []byte("[Service]\nRestartSec=5\n"), 0o644)
 	m.Put("/etc/systemd/system/client.service", fmt.Appendf(nil, client, "BindsTo", 2379), 0o644)
 	m.Run("systemctl daemon-reload; systemctl start client")
+	p.install(m, "--takeover restart")
 	m.Says("twok agent --check", 0, "slow here: systemd first stops", "set --takeover live")
 	p.same(m.Machine, pid("client")+"; "+pid("etcd"), func() {
 		p.install(m, "--takeover live")
@@ -225,7 +226,6 @@ func (p *pair) liveUnderSlowManager() {
 	})
 	p.b.Says("twok status", 0, "The takeover by a in generation", "live")
 	m.Run("systemctl stop client; rm /etc/systemd/system/client.service " + slow + "; systemctl daemon-reload")
-	p.install(m, "--takeover restart")
 }
 
 // restartWhenFull raises NOSPACE by a small quota, and then gives etcd its usual one again.

@@ -133,7 +133,7 @@ func (w *installation) installAgents(commands string) {
 		m.Says("stat -c '%n %a %U' /etc/twok/*; systemctl is-enabled twok-agent; "+
 			"systemctl show --property Restart "+m.unit, 0,
 			"agent.env 600 root", "arbiter-token 600 "+m.user, "enabled", "Restart=always")
-		m.Says("cat /etc/twok/agent.env", 0, "TWOK_ON_LOSS=stop")
+		m.Says("cat /etc/twok/agent.env", 0, "TWOK_ON_LOSS=stop", "TWOK_TAKEOVER=live", "TWOK_CLAIM_AFTER=3s")
 		if out := m.Run("twok service install agent"); strings.Contains(out, "WARNING") {
 			w.Errorf("the installation has left something to warn of:\n%s", out)
 		}

@@ -89,8 +89,8 @@ func (w *platform) agentSettings() []setting {
 	if w.login == "certificate" {
 		text = "client-cert=/etc/etcd/root.crt client-key=/etc/etcd/root.key"
 	}
-	if w.takeover == "live" {
-		text += " takeover=live"
+	if w.takeover == "restart" { // the installer and the compose file choose live
+		text += " takeover=restart"
 	}
 	return parseSettings(text)
 }
@@ -171,7 +171,7 @@ func (w *platform) failOver() (survivor *machine) {
 		survivor = w.b
 	}
 	w.written()
-	if keptRunning := survivor.Run(pid) == before[survivor]; keptRunning != (w.takeover == "live") {
+	if keptRunning := survivor.Run(pid) == before[survivor]; keptRunning != (w.takeover != "restart") {
 		w.Errorf("the survivor's etcd has kept running: %t", keptRunning)
 	}
 	w.heal()

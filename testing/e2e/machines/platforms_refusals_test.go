@@ -53,7 +53,7 @@ func TestPlatformContainerLosesItsRestartPolicy(t *testing.T) {
 			m.barredBy("etcd-restart")
 		}
 		w.partition()
-		w.a.Run("sleep 15") // three times claim-after
+		w.a.Run("sleep 15") // five times claim-after
 		w.heal()
 		w.audit()
 	})

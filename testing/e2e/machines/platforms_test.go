@@ -19,14 +19,14 @@ var (
 		taken: "ETCD_LISTEN_PEER_URLS"}
 
 	// k0s has the changes of docs/limits.md#k0s.
-	k0s = setup{name: "k0s", minor: "3.6", source: "environment", takeover: "live", ownsEtcd: true,
+	k0s = setup{name: "k0s", minor: "3.6", source: "environment", ownsEtcd: true,
 		prepare:  "cp /bin/sh /usr/local/bin/k0s",
 		service:  "Restart=always\nExecStart=\nExecStart=/usr/local/bin/k0s -c 'while :; do etcd; sleep 5; done'",
 		settings: ofMember + mutualTLS + `tls-min-version=TLS1.2 enable-pprof=false`,
 		certs:    "server=ca,127.0.0.1,localhost,{ip} peer=ca,{ip}", taken: "https://{ip}:2380"}
 
 	// milvus has a bridge with published ports. Its compose file has no restart policy.
-	milvus = setup{name: "Milvus", minor: "3.5", runner: "container", user: "root",
+	milvus = setup{name: "Milvus", minor: "3.5", runner: "container", user: "root", takeover: "restart",
 		docker:   "-p 2379:2379 -p 2380:2380 -v /srv/volumes/etcd:/etcd -e ETCD_SNAPSHOT_COUNT=50000",
 		settings: ofMember + everywhere + "data-dir=/etcd"}
 
@@ -36,7 +36,7 @@ var (
 
 var platforms = []setup{
 	kubeadm, debian, milvus, compose, k0s,
-	{name: "Pigsty", minor: "3.5", source: "file", login: "simple",
+	{name: "Pigsty", minor: "3.5", source: "file", login: "simple", takeover: "restart",
 		service: "Type=notify\nRestart=on-failure\nRestartSec=5\nTimeoutStartSec=60\nWorkingDirectory=" + dataDir,
 		settings: ofMember + withTLS + `peer-cert-file=/etc/etcd/server.crt peer-key-file=/etc/etcd/server.key
 			initial-cluster-state=new quota-backend-bytes=17179869184
@@ -62,7 +62,7 @@ var platforms = []setup{
 			heartbeat-interval=500 peer-trusted-ca-file=/etc/etcd/peer-ca.crt`,
 		certs: "server=ca,127.0.0.1,{ip} peer=peer-ca,127.0.0.1,{ip}",
 		taken: "/etc/etcd/peer-ca.crt /etc/etcd/etcd.conf 5s"},
-	{name: "Talos", minor: "3.6", takeover: "live", service: "Restart=always\nRestartSec=5",
+	{name: "Talos", minor: "3.6", service: "Restart=always\nRestartSec=5",
 		settings: ofMember + mutualTLS + `auto-tls=false peer-auto-tls=false
 			listen-client-urls=https://[::]:2379 listen-peer-urls=https://[::]:2380`,
 		certs: "server=ca,127.0.0.1,{ip} peer=ca,{ip}", taken: "https://127.0.0.1:2379 https://{ip}:2380"},

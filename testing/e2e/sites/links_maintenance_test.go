@@ -29,6 +29,9 @@ func TestLinksMaintenance(t *testing.T) {
 		}
 
 		if p.warnsOfTiming("5s") {
+			t.Error("a claim-after of 5s causes a warning")
+		}
+		if profile == "cities" && p.warnsOfTiming("3s") { // on other links the installer may choose more
 			t.Error("the shipped claim-after causes a warning")
 		}
 		if profile != "cities" && !p.warnsOfTiming("1s") {

@@ -27,11 +27,12 @@ func TestKubespray(t *testing.T) {
 
 	c.step("twok kubeadm install")
 	c.a.Says("twok kubeadm install", 2, "--join")
-	c.a.Says(c.installCommand(), 0, "twok-agent.service runs", "writes stop for about 5s to 10s")
+	c.a.Says(c.installCommand(), 0, "twok-agent.service runs")
+	c.a.Says("cat /etc/twok/agent.env", 0, "TWOK_CLAIM_AFTER=3s", "TWOK_TAKEOVER=live")
 	c.a.Eventually("twok kubeadm check | grep 'etcd *FAILED .*not armed'") // b has no agent yet
 	c.b.Says(c.installCommand(), 0)
 	c.protected()
-	c.a.Says("twok status; cat /etc/twok/proxy.env", 0, "notices it first", "/etc/kubernetes/ssl/ca.crt")
+	c.a.Says("twok status; cat /etc/twok/proxy.env", 0, "If its site is lost", "/etc/kubernetes/ssl/ca.crt")
 
 	c.playbookRewritesKubeProxy()
 	c.calicoBootstrapsItself()

@@ -14,6 +14,7 @@ import (
 // the changelog.
 var breaks = []struct{ facts, step string }{
 	{`^default .* --on-loss `, "`--on-loss serve`"},
+	{`^default twok (demo|pair init|pair join|service install agent) --takeover `, "`--takeover restart --claim-after 5s`"},
 	{`^(env|flag-env twok arbiter serve) TWOK_(LISTEN|DIR|CERT|KEY|CLIENT_CA|USERS_FILE|TOKENS_FILE|JSON)$`, "`TWOK_SERVE_`"},
 	{`^json twok lost-writes .*\.(value|value_text|cut)$`, "`--show-values`"},
 	{`^twok/arbiter/arbitertest: (\(\*Client\)\.SetReachable|FreePort|Tool|Web\w+|Start(Lighttpd|Nginx)): removed`, "deprecated names"},
