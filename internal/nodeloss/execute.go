@@ -82,6 +82,11 @@ func (e *executor) execute(ctx context.Context, api *kube.Client, acts []act) {
 }
 
 func (e *executor) takeClient(api *kube.Client) (own *kube.Client) {
+	// The loop may have left the apiserver of a spare client.
+	for len(e.spare) > 0 && api.URL() != "" && e.spare[0].URL() != api.URL() {
+		e.spare[0].Close()
+		e.spare = e.spare[1:]
+	}
 	if len(e.spare) == 0 {
 		own = api.Fork()
 		own.Timeout = kube.AdmissionTimeout

@@ -67,9 +67,8 @@ type Agent struct {
 	// hashMismatchID is the member ID under which etcd's own hashes have differed, so that the
 	// survivor's writes are not blocked by a second hash with the same result.
 	hashMismatchID uint64
-	// appendIsLate says that the learner has applied nothing for a while. It outlasts a comparison.
-	appendIsLate bool
-	writeTimeouts adaptiveTimeouts
+	arrivals       arrivals // at this member as a learner; they outlast a comparison
+	writeTimeouts  adaptiveTimeouts
 
 	stopWorkers func() // ends what startWorkers has started, and waits for it
 

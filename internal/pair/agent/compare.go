@@ -186,15 +186,9 @@ func (a *Agent) catchUp(ctx context.Context, survivor *clientv3.Client, peerURLs
 			return 0, err
 		}
 		running := a.poller.Observation().Etcd != failover.EtcdUnreachable
-		before := a.appliedIndex()
 		wait := catchUpTimeouts[min(n, len(catchUpTimeouts)-1)]
 		st := a.awaitRevision(ctx, wait, learner, written.Revision)
-		switch arrived := st != nil || a.appliedIndex() > before; {
-		case !arrived:
-			a.appendIsLate = running
-		case a.appendIsLate:
-			// Its copies follow it. Any sooner, the append itself would have been dropped.
-			a.appendIsLate = false
+		if a.arrivals.endDelay(a.appliedIndex(), running) {
 			if err := a.dropQueuedAppends(ctx, survivor, peerURLs, learner); err != nil {
 				a.log.Debug("the survivor keeps the appends that it has queued", zap.Error(err))
 			}
@@ -206,6 +200,22 @@ func (a *Agent) catchUp(ctx context.Context, survivor *clientv3.Client, peerURLs
 			return 0, rejoin.ErrNotCaughtUp
 		}
 	}
+}
+
+// arrivals follows what a learner applies.
+type arrivals struct {
+	applied uint64
+	delayed bool // its etcd runs, and has applied nothing since the last look
+}
+
+// endDelay takes in the applied index, and says whether an append has just arrived that took long.
+// Its copies follow it. Any sooner, the append itself would be dropped with them.
+func (r *arrivals) endDelay(applied uint64, running bool) bool {
+	before := *r
+	if applied != 0 {
+		*r = arrivals{applied, running && applied == before.applied}
+	}
+	return before.delayed && r.applied != before.applied
 }
 
 // appliedIndex is that of the database, because a learner's client port opens only when it has

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
@@ -11,14 +12,14 @@ import (
 	"twok/internal/clock"
 )
 
-// outlastFormerLeader is called after a takeover. A leader that is cut off renews its clients'
-// leases for up to two election timeouts, and a new leader extends each lease by only one. That
-// suffices if it leads no sooner than one election timeout after the cut, as in Raft. After an
-// earlier takeover each lease is renewed once more, so that none expires while its holder has been
-// told that it lasts (P20).
-func (a *Agent) outlastFormerLeader(ctx context.Context) {
+// outlastFormerLeader is called after a takeover from a member that has been silent for so long.
+// A leader that is cut off renews leases for up to two election timeouts, and a new leader extends
+// each lease by only one. That suffices if it leads no sooner than one election timeout after the
+// cut, as in Raft. After an earlier takeover each lease is renewed once more, so that none expires
+// while its holder has been told that it lasts (P20).
+func (a *Agent) outlastFormerLeader(ctx context.Context, silent time.Duration) {
 	cfg := a.cfg()
-	if cfg.ClaimAfter >= cfg.Election || !clock.Sleep(ctx, 2*cfg.Election-cfg.ClaimAfter) {
+	if silent >= cfg.Election || !clock.Sleep(ctx, 2*cfg.Election-silent) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout+cfg.Election)

@@ -76,7 +76,7 @@ func (a *Agent) sendMessage(ctx context.Context, act failover.Action, e *failove
 		a.log.Info("appending through the running etcd", zap.Stringer("plan", a.live.plan))
 	}
 	saved, err := a.sendToSameProcess(ctx, act)
-	if err == nil && act.Kind == failover.SendStepDown {
+	if err == nil && act.Kind == failover.SendStepDown && saved.Vote == 0 {
 		a.poller.SetSteppedDown()
 	}
 	if err == nil && act.Kind == failover.SendCommit && saved.Commit >= act.After.Index {

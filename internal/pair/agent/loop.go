@@ -201,7 +201,7 @@ func (l *loop) step(e failover.Event) []failover.Action {
 		a.poller.RequestRecordRead()
 	}
 	if next.LastTakeover != l.state.LastTakeover {
-		go a.outlastFormerLeader(l.actionCtx)
+		go a.outlastFormerLeader(l.actionCtx, time.Duration(l.state.PeerLost)*a.cfg().Tick)
 	}
 	l.state = next
 	a.starts.afterStep(e, &l.state, time.Now())

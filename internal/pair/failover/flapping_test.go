@@ -104,4 +104,6 @@ func TestHealedPairHasItsTime(t *testing.T) {
 		{"that time is over", func(s *State) { s.NoLeader++ }, true},
 		{"it is silent", func(s *State) { s.PeerLost = s.P.ClaimAfter }, true},
 	})
+	m := machine{s: s}
+	same(t, "the head start still orders the agents", m.outageWait(1), m.outageWait(0)+s.P.HeadStart)
 }

@@ -48,6 +48,9 @@ func sharedTerm(rec arbiter.Record, d Data) uint64 {
 		return logEnd(rec).Term
 	case first.First != t.Generation+1: // an entry has only the fork of its first claim
 		return t.Term
+	case d.Confs.Self && d.Committed() >= first.Fork.Index:
+		// The term before the fork may be that of a step-down, in which the pair had no leader (P30).
+		return min(max(first.Fork.Term-2, t.Term), logEnd(rec).Term)
 	}
 	return min(first.Fork.Term-1, logEnd(rec).Term)
 }

@@ -126,4 +126,11 @@ func TestSharedTerm(t *testing.T) {
 		d := edited(baseData(), func(d *Data) { d.Token.Term = 4 })
 		same(t, name, sharedTerm(c.rec, d), c.want)
 	}
+
+	// The member has elected itself in the term into which the survivor's etcd has stepped down.
+	rec := claimAt(claimAt(baseRecord(), 5, 6), 9, 9)
+	for commit, want := range map[uint64]uint64{100: 6, 101: 5} {
+		d := edited(baseData(), func(d *Data) { d.Token.Term, d.Commit = 4, commit })
+		same(t, "after a step-down", sharedTerm(rec, d), want)
+	}
 }

@@ -49,7 +49,7 @@ func TestHandicapIsBounded(t *testing.T) {
 		answers             bool
 		leader, follower    int // how much later they claim
 	}{
-		{2, 2, true, 8, 10}, {10, 2, true, 0, 10}, {2, 10, true, 8, 8},
+		{2, 2, true, 8, 10}, {10, 2, true, 0, 10}, {2, 10, true, 8, 10},
 		{2, 2, false, 4, 4}, {10, 2, false, 10, 10},
 	} {
 		ticks := func(impaired, led bool) int {

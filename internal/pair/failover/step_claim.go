@@ -102,6 +102,9 @@ func (m *machine) decideClaim() {
 	case s.Section == StartCheck:
 		m.finishStartCheck()
 		return
+	case s.Live() && m.unreadableLive() && s.Obs.Etcd == EtcdHasLeader: // a leader still appends
+		m.endLive(NoLeader)
+		return
 	case s.Live() && m.unreadableLive():
 		m.fallBack(FallbackData)
 		return

@@ -132,7 +132,8 @@ func (s *State) ClaimWait() uint32 {
 // outageWait is how long it bears outages beside a member that answers. The two agents then count
 // different outages, so it takes the whole handicap to order them.
 func (m *machine) outageWait(headStarts uint32) uint32 {
-	return max(m.usualWait(headStarts), m.s.P.maxLeaderless()) + m.s.P.handicap(&m.s.Obs)
+	p := m.s.P
+	return m.usualWait(headStarts) - p.ClaimAfter + p.maxLeaderless() + p.handicap(&m.s.Obs)
 }
 
 // handicap is the most that a verdict on health delays a claim. The verdict may be wrong, and this

@@ -61,13 +61,15 @@ func (m *machine) mayClaimLive(ground Ground) bool {
 
 // onSteppedDown has the data read again, because the term is another one, and the log may be too.
 func (m *machine) onSteppedDown() {
-	s := &m.s
-	if m.e.Outcome != Done {
+	switch o := &m.s.Obs; {
+	case m.e.Outcome != Done:
 		m.fallBack(FallbackNotSaved)
-		return
+	case m.e.Raft.Vote != 0: // an election has come first
+		m.endLive(NoLeader)
+	default:
+		o.SetStatus(o.Member, o.Cluster, 0)
+		m.onRecordDeciding()
 	}
-	s.Obs.SetStatus(s.Obs.Member, s.Obs.Cluster, 0)
-	m.onRecordDeciding()
 }
 
 // fallBack ends a live claim. If a claim is still due at the next tick, it restarts etcd.

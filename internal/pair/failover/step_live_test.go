@@ -87,6 +87,9 @@ func TestDataAreReadAgainAfterTheStepDown(t *testing.T) {
 	same(t, "if etcd does not save it", endingOf(next, actions), ends(Leaderless, NoLeader))
 	same(t, "the fallback", next.Fallback, FallbackNotSaved)
 
+	next, actions = replied(s, SendStepDown, Event{Outcome: Done, Raft: RaftState{Vote: idB}})
+	same(t, "if the pair has elected in that term", endingOf(next, actions), ends(Leaderless, NoLeader))
+
 	message := Action{Kind: SendStepDown, Term: 6}
 	same(t, "a longer log is no answer", RaftState{Term: 5, Commit: 9}.Answers(message), false)
 	same(t, "the term is one", RaftState{Term: 6}.Answers(message), true)
@@ -141,4 +144,20 @@ func TestPauseAfterALiveClaim(t *testing.T) {
 		{"an eighth of min-run", func(s *State) { s.P.MinRun = 56 }, 7},
 		{"one tick at least", func(s *State) { s.P.MinRun = 0 }, 1},
 	})
+}
+
+func TestHalfWrittenEntryOfALeaderIsNoReasonToRestart(t *testing.T) {
+	s := stalledLive(Deciding)
+	s.Data = Data{Problem: DataUnreadable}
+	next, _ := dataRead(s)
+	same(t, "the phase", next.Phase, Leaderless)
+	same(t, "the fallback", next.Fallback, NoFallback)
+}
+
+// Otherwise each stall of a lossy link would cost an election, for a claim that fails again.
+func TestRejectedClaimCountsAsAFailedWrite(t *testing.T) {
+	s := liveIn(Claiming)
+	s.ArbiterAction, s.Purpose = Swap, ForClaim
+	next, _ := Step(s, Event{Kind: Swapped, Outcome: Failed, Why: RecordForbidden})
+	same(t, "the store", next.SwapWhy, RecordForbidden)
 }

@@ -47,12 +47,12 @@ func (m *machine) onSwapped() {
 	case Conflict, Unknown:
 		s.Unverified = MaybeApplied
 	}
+	if outcome == Failed {
+		s.SwapWhy = m.e.Why
+	}
 	if purpose == ForClaim {
 		m.onClaimSwapped()
 		return
-	}
-	if outcome == Failed {
-		s.SwapWhy = m.e.Why
 	}
 	// A claim that needs only the swap would otherwise be repeated as fast as a store loses it.
 	if outcome == Failed || outcome == Unknown || purpose == ForUnlockedClaim {

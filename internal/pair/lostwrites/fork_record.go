@@ -122,7 +122,9 @@ func (d *dir) removalOf(id uint64) uint64 {
 }
 
 // lastOfTokenTerm is this history's last entry in the term of its token, or 0 if that is unknown.
-// Where the WAL was purged, it is the entry before this member's own claim of the next term.
+// Where the WAL was purged, it is the entry before this member's own claim of the next term,
+// or of the one after it, which follows a step-down (P30). If that term had a leader instead, this
+// member has led with the other one's vote, and so has all its entries of the token's term.
 func (d *dir) lastOfTokenTerm(rec arbiter.Record) uint64 {
 	if d.token.RecordID != rec.ID {
 		return 0
@@ -135,7 +137,8 @@ func (d *dir) lastOfTokenTerm(rec arbiter.Record) uint64 {
 		return last - 1
 	}
 	for _, h := range rec.History {
-		follows := h.First == d.token.Generation+1 && h.Fork.Term == d.token.Term+1
+		terms := h.Fork.Term - d.token.Term
+		follows := h.First == d.token.Generation+1 && (terms == 1 || terms == 2)
 		if follows && isOneClaim(h) && h.Survivor == d.summary.MemberID && d.summary.First.Index > 1 {
 			return h.Fork.Index - 1
 		}

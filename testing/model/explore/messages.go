@@ -60,7 +60,7 @@ func (w *World) sendMessage(i int, a *failover.Action, how How, e *failover.Even
 	index, term := n.last()
 	e.Raft = failover.RaftState{Term: uint64(n.Term), Commit: uint64(n.HS),
 		Last: arbiter.Position{Index: uint64(index), Term: uint64(term)}}
-	if voted || a.Kind != failover.SendVote { // the vote of a term does not change
+	if voted || a.Kind != failover.SendVote && a.Kind != failover.SendStepDown { // the vote of a term does not change
 		e.Raft.Vote = candidate
 	}
 	if a.Kind == failover.SendVote && w.Off.has(P31End) {

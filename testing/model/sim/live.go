@@ -153,7 +153,7 @@ func (a *agent) sendMessage(j *job) bool {
 			n.alone = j.act.Term
 		}
 	}
-	if j.act.Kind == failover.SendStepDown {
+	if j.act.Kind == failover.SendStepDown && saved.Vote == 0 {
 		w.stepDowns++
 		if a.obs.Etcd == failover.EtcdHasLeader {
 			a.obs.SetStatus(a.obs.Member, a.obs.Cluster, 0)
