@@ -58,7 +58,7 @@ func (s *State) flaps() bool {
 // an election timeout or two. So a stall counts too, if the pair flaps, or the other member has
 // been silent for half of claim-after (P22).
 func (s *State) LacksQuorum() bool {
-	suspect := s.flaps() || 2*s.PeerLost >= max(s.P.ClaimAfter, 1)
+	suspect := s.flaps() || 2*s.PeerLost >= s.P.ClaimAfter
 	return s.Obs.Etcd == EtcdNoLeader || s.Obs.isOutage() && suspect
 }
 

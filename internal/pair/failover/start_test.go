@@ -255,3 +255,20 @@ func TestNewClusterIsFenced(t *testing.T) {
 	first.Obs.Founded, first.Obs.InUse = true, true
 	same(t, "no pair has used the record", first.foundedInUse(), false)
 }
+
+// A restore may be the first step of a rollback, so only a cluster on an empty disk rejoins (P23).
+func TestRestoredClusterStaysOut(t *testing.T) {
+	base := representative(Lost)
+	lostToB(&base)
+	base.List = List{OK: true, Cluster: clusterID, Voters: Voters{Count: 1, IDs: [2]uint64{idB}}}
+	base.Obs.Founded, base.Obs.Restored = true, true
+	elsewhere := func(s *State) { s.Obs.Cluster++ } // and at an address that the record lacks
+	vary(t, base, func(s State) Reason { return s.facts().refusal(ToRejoin) }, []variant[Reason]{
+		{"at a site of the pair", unchanged, Founded},
+		{"on an empty disk", func(s *State) { s.Obs.Restored = false }, None},
+		{"a member of a restored pair", func(s *State) { s.Obs.Founded = false }, None},
+		{"with the pair's token", elsewhere, Founded},
+		{"with another token", func(s *State) { elsewhere(s); s.Tok.RecordID = "other" }, RecordForeign},
+		{"not restored", func(s *State) { elsewhere(s); s.Obs.Restored = false }, RecordForeign},
+	})
+}
