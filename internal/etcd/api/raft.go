@@ -57,14 +57,23 @@ func (d *Dialer) HasRemoved(ctx context.Context, peerURL string,
 	return code == http.StatusGone, err
 }
 
+// Stream is one of the two connections on which a member gets another one's messages.
+type Stream string
+
+// The streams.
+const (
+	AppendStream  Stream = "msgapp"
+	MessageStream Stream = "message" // has the heartbeats, and the appends while the other is closed
+)
+
 // ResetStreams makes a leader drop the messages that it has queued for a member. It asks for that
-// member's two streams, which ends the ones that there are, and hangs up. The member
+// member's streams, which ends the ones that there are, and hangs up. The member
 // connects again by itself. To Raft that is a loss of messages, and no message is sent.
 func (d *Dialer) ResetStreams(ctx context.Context, leaderURL string,
-	cluster, leader, member uint64) error {
+	cluster, leader, member uint64, streams ...Stream) error {
 	var g errgroup.Group
-	for _, stream := range []string{"msgapp", "message"} {
-		path := "/raft/stream/" + stream + "/" + strconv.FormatUint(member, 16)
+	for _, stream := range streams {
+		path := "/raft/stream/" + string(stream) + "/" + strconv.FormatUint(member, 16)
 		g.Go(func() error { return d.resetStream(ctx, leaderURL, path, cluster, leader) })
 	}
 	return g.Wait()

@@ -189,7 +189,11 @@ func (a *Agent) catchUp(ctx context.Context, survivor *clientv3.Client, peerURLs
 		wait := catchUpTimeouts[min(n, len(catchUpTimeouts)-1)]
 		st := a.awaitRevision(ctx, wait, learner, written.Revision)
 		if a.arrivals.endDelay(a.appliedIndex(), running) {
-			if err := a.dropQueuedAppends(ctx, survivor, peerURLs, learner); err != nil {
+			streams := []etcdapi.Stream{etcdapi.MessageStream}
+			if st == nil { // otherwise the write has just come through this one
+				streams = append(streams, etcdapi.AppendStream)
+			}
+			if err := a.dropQueuedAppends(ctx, survivor, peerURLs, learner, streams); err != nil {
 				a.log.Debug("the survivor keeps the appends that it has queued", zap.Error(err))
 			}
 		}
@@ -249,7 +253,7 @@ func (a *Agent) awaitRevision(ctx context.Context, wait time.Duration, id uint64
 // copy takes four seconds, forty more queue up, and all newer entries wait behind them. So do
 // the heartbeats, if the stream of appends was not open yet.
 func (a *Agent) dropQueuedAppends(ctx context.Context, survivor *clientv3.Client,
-	peerURLs []string, learner uint64) error {
+	peerURLs []string, learner uint64, streams []etcdapi.Stream) error {
 	// The wait for the learner may have used up its time.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), memberTimeout)
 	defer cancel()
@@ -265,7 +269,7 @@ func (a *Agent) dropQueuedAppends(ctx context.Context, survivor *clientv3.Client
 	cluster := list.Header.ClusterId
 	leader := list.Header.MemberId
 	_, _, err = etcdapi.First(ctx, peerURLs, func(ctx context.Context, url string) (bool, error) {
-		return true, a.cfg().Dialer.ResetStreams(ctx, url, cluster, leader, learner)
+		return true, a.cfg().Dialer.ResetStreams(ctx, url, cluster, leader, learner, streams...)
 	})
 	return err
 }

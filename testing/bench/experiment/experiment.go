@@ -34,7 +34,7 @@ type Experiment struct {
 
 // All is the registry, in the order of the document.
 func All() []Experiment {
-	return []Experiment{cuts(), commitLag(), promotionHole(), baselines(), floor(), handOver(),
+	return []Experiment{cuts(), commitLag(), promotionHole(), baselines(), handOver(),
 		returnCost(), distant(), distantRejoin(), control(), steadyState(), rest(),
 		memory(), commands()}
 }
