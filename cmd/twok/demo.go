@@ -179,6 +179,7 @@ func (o *demoOptions) config(c *cli.Context) (cfg demo.Config, err error) {
 			cfg.Out = io.Discard
 		}
 	}
+	least := min(500*time.Millisecond, 2*cfg.Election)
 	switch line := o.releaseLine(); {
 	case !slices.Contains(demo.Cuts, cfg.Cut):
 		return cfg, ui.UsageError("--cut %q: choose one of %s", cfg.Cut, strings.Join(demo.Cuts, ", "))
@@ -188,9 +189,8 @@ func (o *demoOptions) config(c *cli.Context) (cfg demo.Config, err error) {
 		return cfg, ui.UsageError("--etcd-version %q: choose one of 3.5, 3.6, 3.7", line)
 	case cfg.Rounds < 1:
 		return cfg, ui.UsageError("--rounds is %d: it must be positive", cfg.Rounds)
-	case cfg.ClaimAfter < 2*cfg.Election:
-		return cfg, ui.UsageError("--claim-after %s: must be at least %s, two election timeouts of etcd",
-			cfg.ClaimAfter, 2*cfg.Election)
+	case cfg.ClaimAfter < least:
+		return cfg, ui.UsageError("--claim-after %s: must be at least %s", cfg.ClaimAfter, least)
 	case cfg.HeadStart < 0 || cfg.HeadStart > cfg.ClaimAfter:
 		return cfg, ui.UsageError("--head-start %s: must be between 0 and --claim-after", cfg.HeadStart)
 	}

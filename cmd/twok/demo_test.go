@@ -25,7 +25,7 @@ func TestDemoUsage(t *testing.T) {
 		"supervise or external":         {"--etcd-run", "plain"},
 		"restart or live":               {"--takeover", "quick"},
 		"must be positive":              {"--rounds", "0"},
-		"at least 2s":                   {"--claim-after", "1s"},
+		"at least 500ms":                {"--claim-after", "400ms"},
 		"at least 400ms":                {"--claim-after", "0s", "--fast"},
 		"between 0 and":                 {"--head-start", "4s"},
 		"is not empty":                  {"--dir", "."},

@@ -49,6 +49,9 @@ func (t timing) explanation() string {
 			"gets; run `twok service install agent --claim-after %[1]v` on the other one too", d)
 	case d > t.ofPair():
 		return fmt.Sprintf("claim-after is %v, which the measured links need", d)
+	case t.other != nil && t.other.ClaimAfterMS == 0:
+		return fmt.Sprintf("claim-after is %v, to match what the other member's installer chose; if "+
+			"its /etc/twok/agent.env has another value, pass that as --claim-after", d)
 	case d != shippedClaimAfter:
 		return fmt.Sprintf("claim-after is %v, to match the other member", d)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	etcdapi "twok/internal/etcd/api"
 	"twok/internal/pair/failover"
@@ -103,7 +104,24 @@ func (ev *evaluation) evaluateArmed(pair []Member, leader string) {
 		ev.setOutlook("If the network partitions now, one of the members takes over. " +
 			"If one site is lost, the other one does.")
 	}
-	ev.Outlook += preferenceOf(pair, leader)
+	ev.Outlook += preferenceOf(pair, leader) + differenceOf(pair)
+}
+
+// differenceOf names unequal values of claim-after, as a replaced machine may bring. They override
+// the leadership and the weights.
+func differenceOf(pair []Member) string {
+	var after [2]time.Duration
+	for i := range after {
+		if report := pair[i].agentReport(); report != nil {
+			after[i] = time.Duration(report.ClaimAfterMS) * time.Millisecond
+		}
+	}
+	if after[0] == after[1] || min(after[0], after[1]) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" claim-after is %v at %s and %v at %s, so the shorter one wins whoever "+
+		"leads: set the same value on both.", after[0], ui.Printable(pair[0].String()), after[1],
+		ui.Printable(pair[1].String()))
 }
 
 // cannotWrite says whether the store has not taken this agent's last write. The other agent writes

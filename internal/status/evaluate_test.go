@@ -215,6 +215,8 @@ func TestStatusOutlook(t *testing.T) {
 	leads := stubpair.Site{Etcd: "leads", Role: f.Leading, ClaimWaitMS: 5000}
 	follows := stubpair.Site{Etcd: "follows", Role: f.Following, ClaimWaitMS: 5000}
 	released := stubpair.Site{Etcd: "follows", Role: f.Following}
+	older := stubpair.Site{Etcd: "leads", Role: f.Leading, ClaimAfterMS: 5000, ClaimWaitMS: 5000}
+	replaced := stubpair.Site{Etcd: "follows", Role: f.Following, ClaimAfterMS: 3000, ClaimWaitMS: 3300}
 	patient := stubpair.Site{Etcd: "leads", Role: f.Leading, ClaimWaitMS: 6000}
 	full := stubpair.Site{Etcd: "follows", Role: f.Following, Why: "disk-full"}
 	waits := stubpair.Site{Etcd: "no-leader", Role: f.Leaderless, Why: "no-leader"}
@@ -228,6 +230,9 @@ func TestStatusOutlook(t *testing.T) {
 			"If the network partitions now, a takes over. If its site is lost, b does."},
 		{stubpair.Pair{A: patient, B: released, Cut: false, Rec: whole}, "outside", Yes,
 			"If the network partitions now, one of the members takes over. If one site is lost, the other one does."},
+		{stubpair.Pair{A: older, B: replaced, Cut: false, Rec: whole}, "outside", Yes,
+			"If the network partitions now, b takes over. If its site is lost, a does. claim-after is 3s " +
+				"at b and 5s at a, so the shorter one wins whoever leads: set the same value on both."},
 		{stubpair.Pair{A: patient, B: follows, Cut: false, Rec: whole}, "outside", Yes,
 			"If the network partitions now, b takes over. If its site is lost, a does."},
 		{stubpair.Pair{A: leads, B: follows, Cut: false, Rec: whole}, "a", Unknown,

@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
@@ -57,30 +56,24 @@ func (d *Dialer) HasRemoved(ctx context.Context, peerURL string,
 	return code == http.StatusGone, err
 }
 
-// Stream is one of the two connections on which a member gets another one's messages.
-type Stream string
-
-// The streams.
-const (
-	AppendStream  Stream = "msgapp"
-	MessageStream Stream = "message" // has the heartbeats, and the appends while the other is closed
-)
-
-// ResetStreams makes a leader drop the messages that it has queued for a member. It asks for that
-// member's streams, which ends the ones that there are, and hangs up. The member
+// ResetAppendStream makes a leader drop the appends that it has queued for a member. It asks for
+// that member's stream of appends, which ends the one that there is, and hangs up. The member
 // connects again by itself. To Raft that is a loss of messages, and no message is sent.
-func (d *Dialer) ResetStreams(ctx context.Context, leaderURL string,
-	cluster, leader, member uint64, streams ...Stream) error {
-	var g errgroup.Group
-	for _, stream := range streams {
-		path := "/raft/stream/" + string(stream) + "/" + strconv.FormatUint(member, 16)
-		g.Go(func() error { return d.resetStream(ctx, leaderURL, path, cluster, leader) })
-	}
-	return g.Wait()
+func (d *Dialer) ResetAppendStream(ctx context.Context, leaderURL string,
+	cluster, leader, member uint64) error {
+	return d.resetStream(ctx, leaderURL, "msgapp", cluster, leader, member)
 }
 
-func (d *Dialer) resetStream(ctx context.Context, leaderURL, path string,
-	cluster, leader uint64) error {
+// ResetMessageStream does the same to the stream of the heartbeats, which also has the appends
+// while their own stream is not open.
+func (d *Dialer) ResetMessageStream(ctx context.Context, leaderURL string,
+	cluster, leader, member uint64) error {
+	return d.resetStream(ctx, leaderURL, "message", cluster, leader, member)
+}
+
+func (d *Dialer) resetStream(ctx context.Context, leaderURL, stream string,
+	cluster, leader, member uint64) error {
+	path := "/raft/stream/" + stream + "/" + strconv.FormatUint(member, 16)
 	target := strings.TrimSuffix(leaderURL, "/") + path
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
 	if err != nil {

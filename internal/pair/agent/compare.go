@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"golang.org/x/sync/errgroup"
 
 	"twok/arbiter"
 	"twok/internal/clock"
@@ -189,11 +190,7 @@ func (a *Agent) catchUp(ctx context.Context, survivor *clientv3.Client, peerURLs
 		wait := catchUpTimeouts[min(n, len(catchUpTimeouts)-1)]
 		st := a.awaitRevision(ctx, wait, learner, written.Revision)
 		if a.arrivals.endDelay(a.appliedIndex(), running) {
-			streams := []etcdapi.Stream{etcdapi.MessageStream}
-			if st == nil { // otherwise the write has just come through this one
-				streams = append(streams, etcdapi.AppendStream)
-			}
-			if err := a.dropQueuedAppends(ctx, survivor, peerURLs, learner, streams); err != nil {
+			if err := a.dropQueuedAppends(ctx, survivor, peerURLs, learner, st != nil); err != nil {
 				a.log.Debug("the survivor keeps the appends that it has queued", zap.Error(err))
 			}
 		}
@@ -253,7 +250,7 @@ func (a *Agent) awaitRevision(ctx context.Context, wait time.Duration, id uint64
 // copy takes four seconds, forty more queue up, and all newer entries wait behind them. So do
 // the heartbeats, if the stream of appends was not open yet.
 func (a *Agent) dropQueuedAppends(ctx context.Context, survivor *clientv3.Client,
-	peerURLs []string, learner uint64, streams []etcdapi.Stream) error {
+	peerURLs []string, learner uint64, caughtUp bool) error {
 	// The wait for the learner may have used up its time.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), memberTimeout)
 	defer cancel()
@@ -269,7 +266,13 @@ func (a *Agent) dropQueuedAppends(ctx context.Context, survivor *clientv3.Client
 	cluster := list.Header.ClusterId
 	leader := list.Header.MemberId
 	_, _, err = etcdapi.First(ctx, peerURLs, func(ctx context.Context, url string) (bool, error) {
-		return true, a.cfg().Dialer.ResetStreams(ctx, url, cluster, leader, learner, streams...)
+		d := a.cfg().Dialer
+		var g errgroup.Group
+		g.Go(func() error { return d.ResetMessageStream(ctx, url, cluster, leader, learner) })
+		if !caughtUp { // otherwise the newest write has just come through it
+			g.Go(func() error { return d.ResetAppendStream(ctx, url, cluster, leader, learner) })
+		}
+		return true, g.Wait()
 	})
 	return err
 }

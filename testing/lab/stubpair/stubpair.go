@@ -31,7 +31,7 @@ type Site struct {
 	Why    string         // the agent's reason; empty: none
 	Mode   daemon.Mode
 
-	ClaimWaitMS int64
+	ClaimAfterMS, ClaimWaitMS int64
 }
 
 // Pair is both sites and the record.
@@ -164,7 +164,7 @@ func (s Site) answers(me, other *pb.Member, rec arbiter.Record) (*etcdServer, ag
 		Header: &pb.ResponseHeader{ClusterId: 7, MemberId: me.ID}, Version: "3.6.0", Errors: s.Errors}}
 	st := agent.Status{Name: me.Name, MemberID: arbiter.FormatID(me.ID), Role: s.Role.String(),
 		Reason: s.Why, Generation: rec.Generation, Mode: string(s.Mode), Etcd: agent.EtcdStatus{State: "led"},
-		Version: release.Version, ClaimWaitMS: s.ClaimWaitMS,
+		Version: release.Version, ClaimAfterMS: s.ClaimAfterMS, ClaimWaitMS: s.ClaimWaitMS,
 		Others: []agent.Other{
 			{ID: arbiter.FormatID(other.ID), Name: other.Name, ClientURLs: other.ClientURLs}}}
 	switch s.Etcd {

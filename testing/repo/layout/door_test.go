@@ -17,7 +17,7 @@ import (
 var touching = []string{
 	"Etcd.Stop", "Etcd.Start", "Etcd.Restart", "etcdprocess.Evict",
 	"MoveLeader", "MemberRemove", "MemberUpdate", "AddLearner", "Promote",
-	"SendRaft", "TellRaft", "sender.Send", "ResetStreams",
+	"SendRaft", "TellRaft", "sender.Send", "ResetAppendStream", "ResetMessageStream",
 	"member.Acquire", "member.Touch", "member.WithLock", "snapfile.Repair",
 	"rejoin.Reset", "rejoin.Settle", "log.Apply", "ApplyStaged", "log.Undo",
 	"walsurgery.Open", "walsurgery.Reopen", "walsurgery.RewriteID", "walsurgery.Discard",
