@@ -212,7 +212,7 @@ func TestCheckBeforeAgents(t *testing.T) {
 	// own.
 	p.refuses("a", map[string]string{"data-dir": "uses " + p.Site("b").DataDir}, "--client-url", p.Site("b").ClientURL, "--peer-url", p.Site("b").PeerURL)
 	p.refuses("a", map[string]string{"etcd-answers": "may be the client port"}, "--peer-url", p.Site("a").ClientURL)
-	if code, _, stderr := p.run("agent", "--check", "--data-dir", p.Site("a").DataDir, "--arbiter", p.Arbiter, "--claim-after", "900ms", "--election-timeout", "1s"); code != 2 {
+	if code, _, stderr := p.run("agent", "--check", "--data-dir", p.Site("a").DataDir, "--arbiter", p.Arbiter, "--claim-after", "400ms", "--election-timeout", "1s"); code != 2 {
 		t.Errorf("exit %d: %s", code, stderr)
 	}
 
