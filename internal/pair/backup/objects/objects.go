@@ -13,6 +13,9 @@ import (
 // ErrFull means that the store has no room for an object: its quota or its disk is used up.
 var ErrFull = errors.New("the backup store is full")
 
+// ErrUnsupported means that the server at a URL keeps no backups.
+var ErrUnsupported = errors.New("the server does not keep backups")
+
 // Object is what a listing says of one object.
 type Object struct {
 	Name string
@@ -27,7 +30,9 @@ type Object struct {
 type Store interface {
 	// Put stores the first size bytes of r. The object appears whole and durable, or not at all, also
 	// if the process is killed. Memory does not grow with size. A read of r may block to limit the
-	// rate, so each byte is read once, just before it is sent.
+	// rate, so each byte is read once, just before it is sent. A failed Put is not repeated, and may
+	// have stored the object. If the name is taken, a bucket replaces the object, and the other
+	// stores return fs.ErrExist.
 	Put(ctx context.Context, name string, r io.Reader, size int64) error
 	// Get returns fs.ErrNotExist for an object that is not there.
 	Get(ctx context.Context, name string) (io.ReadCloser, error)
