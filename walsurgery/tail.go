@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"os"
 	"path/filepath"
 	"slices"
@@ -43,14 +44,32 @@ func (t *Tail) Reached(term uint64) (bool, error) {
 
 // Read reads on, and returns the newest hard state and the end of the log. Half a record at the end
 // is not read yet; ask again. What it returns may not be on the disk yet: see Sync.
-func (t *Tail) Read() (HardState, Position, error) {
+func (t *Tail) Read() (HardState, Position, error) { return t.read(nil) }
+
+// Entries reads on, and gives each entry in the order in which etcd has saved it. So an entry may
+// overwrite earlier ones. An error comes last, as an entry of KindOther. The next call goes on
+// after the last entry that was given.
+func (t *Tail) Entries() iter.Seq[Entry] {
+	return func(yield func(Entry) bool) {
+		_, _, err := t.read(yield)
+		if err != nil && !errors.Is(err, errEnough) {
+			yield(Entry{Kind: KindOther, Err: err})
+		}
+	}
+}
+
+// errEnough ends a read whose caller wants no more entries.
+var errEnough = errors.New("enough entries")
+
+// read calls yield, unless it is nil, with each entry.
+func (t *Tail) read(yield func(Entry) bool) (HardState, Position, error) {
 	for {
 		// etcd completes a segment before it begins the next one. So the names are listed first.
 		segs, err := segmentNames(t.walDir)
 		if err != nil {
 			return HardState{}, Position{}, err
 		}
-		complete, err := t.readSegment()
+		complete, err := t.readSegment(yield)
 		if err != nil {
 			return HardState{}, Position{}, err
 		}
@@ -79,7 +98,7 @@ func (t *Tail) Sync() error {
 }
 
 // readSegment reads to the end of the present segment. It is not complete if etcd is writing there.
-func (t *Tail) readSegment() (complete bool, err error) {
+func (t *Tail) readSegment(yield func(Entry) bool) (complete bool, err error) {
 	f, err := os.Open(filepath.Join(t.walDir, t.seg.name))
 	if err != nil {
 		return false, fmt.Errorf("follow WAL: %w", err)
@@ -106,7 +125,20 @@ func (t *Tail) readSegment() (complete bool, err error) {
 		}
 		t.off = r.off
 		t.crc = r.crc
+		if fr.typ == recEntry && yield != nil && !yield(entryIn(fr)) {
+			return false, errEnough
+		}
 	}
+}
+
+// entryIn decodes an entry that record has accepted.
+func entryIn(fr frame) Entry {
+	head, err := parseEntry(fr.data)
+	e := Entry{Index: head.index, Term: head.term, Kind: KindOther, Err: err}
+	if err == nil {
+		e.decode(head.kind, fr.data)
+	}
+	return e
 }
 
 func (t *Tail) record(fr frame) error {

@@ -155,7 +155,7 @@ func agentSettings(c *agent.Config) setting.Set {
 			"`FILE` with the former arbiter's token"),
 		setting.Text(&c.TraceFile, "trace", "append each decision to `FILE`, one JSON object per line").
 			AtStart(),
-	})
+	}, agentBackupSettings(&c.Backup))
 }
 
 // holdDownSetting takes 0 for none, which is negative in agent.Config.

@@ -44,8 +44,9 @@ list them.
 
 The command shows what would be lost, asks you to type the member's name, and writes that member
 into the record. The member's agent then carries out the claim, so the agent must be running and
-the data must be readable. If the overridden survivor is still running, its agent stops it the
-next time it reads the record, within 6 s.
+the data must be readable. With --backup, the agent first applies the copy that the survivor has
+made of its log, so only its last second or two is lost. If the overridden survivor is still
+running, its agent stops it the next time it reads the record, within 6 s.
 
 The revision is raised above any that the other member has issued, and older revisions are
 compacted, so every client that resumes a watch gets an error and lists again. For this, the
@@ -69,7 +70,8 @@ Exit codes:
 40     the other member may still be running
 41     the member is unknown or ambiguous or of another cluster, or the record is retired
 42     not confirmed
-43     the claim was ordered, but has not been carried out yet`,
+43     the claim was ordered, but has not been carried out yet
+44     the copy of the log cannot be used; see --without-copy`,
 	})
 }
 
@@ -79,6 +81,9 @@ type claimOptions struct {
 	dataDir    string
 	wait       time.Duration
 	recordLost bool
+
+	backups     backupOptions
+	withoutCopy bool
 }
 
 func (o *claimOptions) settings() setting.Set {
@@ -90,6 +95,9 @@ func (o *claimOptions) settings() setting.Set {
 			"recreate the record from the member's data, if the store has lost it").Typed(),
 		setting.Text(&o.dataDir, "data-dir",
 			"the member's data directory, if it is on this machine; used to show where its log ends"),
+		backupURLSetting(&o.backups.url),
+		setting.Bool(&o.withoutCopy, "without-copy",
+			"do not apply the copy of the survivor's log, and give up the writes in it").Typed(),
 		setting.Bool(&o.yes, "yes", "do not prompt for the member's name").Typed(),
 		setting.Duration(&o.wait, "wait", "how long to wait for the member to lead; 0: do not wait"),
 		timeoutSetting(&o.timeout, "timeout for each request to the arbiter"),
@@ -127,6 +135,8 @@ type claimJSON struct {
 	Reference   uint64  `json:"overridden_index"`
 	End         uint64  `json:"member_index"`
 	GivenUp     *uint64 `json:"entries_given_up_at_least"`
+	CopyIndex   uint64  `json:"copy_index"`      // 0: no copy is known to be applied
+	CopyTime    int64   `json:"copy_written_at"` // Unix milliseconds
 	CarriedOut  bool    `json:"carried_out"`
 	Void        bool    `json:"void"`
 	Leads       bool    `json:"leads"`
@@ -158,7 +168,7 @@ func (o *claimOptions) run(c *cli.Context) error {
 	case !isLost && err != nil:
 		return err
 	}
-	cs, err := o.plan(ctx, rec)
+	cs, err := o.plan(ctx, rec, c.App.ErrWriter)
 	if err != nil {
 		return claimError(err)
 	}
@@ -166,6 +176,9 @@ func (o *claimOptions) run(c *cli.Context) error {
 		By: operator(), Already: cs.Ordered, End: cs.End.Index,
 		Over: arbiter.FormatID(cs.Record.Survivor.ID), OverName: cs.Record.Survivor.Name}
 	out.Reference, _, _ = cs.Reference()
+	if out.CopyIndex = cs.Copy.End.Index; out.CopyIndex != 0 {
+		out.CopyTime = cs.Copy.Time.UnixMilli()
+	}
 	if n, known := cs.GivenUp(); known {
 		out.GivenUp = &n
 	}
@@ -212,7 +225,8 @@ func (o *claimOptions) run(c *cli.Context) error {
 }
 
 // plan inspects the members and the data directory, and finds the member to name.
-func (o *claimOptions) plan(ctx context.Context, rec storedRecord) (cs force.Case, err error) {
+func (o *claimOptions) plan(ctx context.Context, rec storedRecord,
+	progress io.Writer) (cs force.Case, err error) {
 	var local force.Local
 	if o.dataDir != "" {
 		local, err = force.ReadLocal(o.dataDir, agent.Identity)
@@ -251,6 +265,8 @@ func (o *claimOptions) plan(ctx context.Context, rec storedRecord) (cs force.Cas
 	case !remade && isLocal && local.NeedsRemake(rec.Record):
 		err = errors.New("the member's data is bound to another record, or to a later state of it")
 		err = ui.Hint(ui.WithCode(err, exitMember), recordLostHint)
+	default:
+		err = o.findCopy(ctx, &cs, local, progress)
 	}
 	return cs, err
 }

@@ -49,7 +49,8 @@ func TestEveryFlagHasItsVariable(t *testing.T) {
 			taken := c.Name == "install" && (name == "endpoints" || name == "mode")
 			opensEtcd := name == "insecure" && (c.Name == "init" || c.Name == "join")
 			issues := c.Name == "certificate" && name != "json"
-			if slices.Contains(typed, name) || opensEtcd || issues || taken || c.Name == demoName {
+			ofBackups := slices.Contains([]string{"without-copy", "rate", "new", "set"}, name)
+			if slices.Contains(typed, name) || ofBackups || opensEtcd || issues || taken || c.Name == demoName {
 				want = nil
 			}
 			if !slices.Equal(s.Variables, want) {

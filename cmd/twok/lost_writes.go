@@ -171,14 +171,7 @@ func (o *lostWritesOptions) guardValues(out io.Writer) error {
 		return ui.Hint(ui.UsageError("the script contains values, which may be secrets"),
 			"append `> replay.sh`, or pass --show-values")
 	}
-	info, err := file.Stat()
-	if err == nil && info.Mode().IsRegular() {
-		err = file.Chmod(0o600)
-	}
-	if err != nil {
-		return ui.Hint(fmt.Errorf("make the output private: %w", err), "write it to a file of your own")
-	}
-	return nil
+	return makePrivate(file)
 }
 
 func (o *lostWritesOptions) endReport(c *cli.Context) error {

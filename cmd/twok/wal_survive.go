@@ -14,6 +14,7 @@ import (
 	"twok/internal/pair/agent"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/member"
+	"twok/internal/pair/stores"
 	"twok/internal/ui"
 	"twok/walsurgery"
 )
@@ -53,6 +54,7 @@ Exit codes:
 
 type surviveOptions struct {
 	arbiter string
+	backup  string
 	dryRun  bool
 	json    bool
 	timeout time.Duration
@@ -62,6 +64,7 @@ type surviveOptions struct {
 func (o *surviveOptions) settings() setting.Set {
 	return setting.Set{
 		arbiterSetting(&o.arbiter, "the arbiter's `URL`").Required(),
+		backupURLSetting(&o.backup),
 		setting.Bool(&o.dryRun, "dry-run", "show what would be written, and write nothing").Typed(),
 		setting.Bool(&o.json, "json", "print one JSON object"),
 		timeoutSetting(&o.timeout, "timeout for the whole operation"),
@@ -82,6 +85,12 @@ func (o *surviveOptions) run(c *cli.Context) (err error) {
 	defer cancel()
 	dir := c.Args().First()
 	cfg := agent.Config{DataDir: dir, Arbiter: reg, Logger: zap.NewNop()}
+	if o.backup != "" { // for the copy of the log, if the record has an order
+		cfg.Backup.Store, err = stores.OpenBackup(o.backup, o.arbiter)
+		if err != nil {
+			return err
+		}
+	}
 	if o.trace != "" {
 		w, oerr := agent.OpenTrace(o.trace)
 		if oerr != nil {

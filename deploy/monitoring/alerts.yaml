@@ -99,6 +99,14 @@ groups:
           summary: "a certificate or credential ({{ $labels.certificate }}) expires in {{ $value | humanizeDuration }}, as reported by {{ $labels.instance }}"
           runbook: docs/metrics.md#twokcertificateends
 
+      - alert: TwokBackupsFail
+        expr: twok_backup_failing == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the backups of {{ $labels.instance }} fail or are overdue"
+          runbook: docs/metrics.md#twokbackupsfail
+
       - alert: TwokSetAside
         expr: twok_set_aside_bytes - (twok_set_aside_drained_bytes or 0 * twok_set_aside_bytes) > 0
         for: 1h

@@ -147,7 +147,7 @@ func (t Target) sharedNames(s share, asksLocal bool, dataDir string) []string {
 		names = append(names, "client-cert", "client-key")
 	}
 	if s.pair {
-		names = append(names, "health-listen", "agents", "claim-after")
+		names = append(names, "health-listen", "agents", "claim-after", "backup")
 	}
 	if t.Arbiter == "" {
 		names = append(names, "arbiter")

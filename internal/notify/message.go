@@ -18,6 +18,8 @@ const (
 	Protected         Event = "protected"
 	LostWrites        Event = "lost-writes"
 	CredentialExpires Event = "credential-expires"
+	BackupsFail       Event = "backups-fail"
+	BackupsWork       Event = "backups-work"
 
 	NodeLost    Event = "node-lost"
 	NodeStopped Event = "node-stopped"

@@ -75,6 +75,7 @@ func (p *Pair) Evaluate(now time.Time) {
 		return
 	}
 	p.warnOfSilence()
+	p.sumUpBackups()
 	ev.validateRecord()
 	leader := ev.leader()
 	alone := ev.filter(Member.alone)

@@ -41,6 +41,7 @@ type Pair struct {
 	Unanswered []string `json:"unseen"` // endpoints that did not answer, with the reason
 	Remedies   []string `json:"cures"`  // how to see what matters and could not be seen
 
+	Backups *Backups `json:"backups,omitempty"` // nil: no agent says that it makes any
 	Cluster *Cluster `json:"cluster,omitempty"` // only of three or more voters
 
 	// silentAgents are the entries of Unanswered that are about agents. Three or more voters are

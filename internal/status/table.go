@@ -87,7 +87,7 @@ func writeFacts(out io.Writer, p Pair, lastSeen map[string]time.Time, now time.T
 	} else if p.Arbiter.URL == "" {
 		fmt.Fprintln(out, "The arbiter was not queried: see --arbiter.")
 	}
-	fmt.Fprint(out, arbiterErrorsText(p))
+	fmt.Fprint(out, arbiterErrorsText(p), p.Backups.text(now))
 	for _, m := range p.Members {
 		for _, e := range m.Errors {
 			fmt.Fprintf(out, "The etcd of %s reports: %s\n", ui.Printable(m.String()), ui.Printable(e))

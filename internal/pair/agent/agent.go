@@ -18,6 +18,7 @@ import (
 	"twok/internal/daemon"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/agentreport"
+	"twok/internal/pair/backup/keeper"
 	"twok/internal/pair/observe"
 	"twok/internal/pair/statefile"
 	"twok/rejoin"
@@ -86,6 +87,8 @@ type Agent struct {
 	mayStray atomic.Bool
 
 	offer atomic.Pointer[agentreport.Offer] // nil unless the member leads alone
+
+	keeper atomic.Pointer[keeper.Keeper] // nil: no backups are made
 }
 
 // New checks the configuration and prepares an agent; Run runs it.
@@ -209,6 +212,10 @@ func (a *Agent) startWorkers(running, lifetime context.Context) {
 	}
 	if cfg.Mode == daemon.Enforce && cfg.Etcd.Process().Mode == etcdprocess.ModeSignal {
 		g.Go(func() { a.watchFounding(ctx) })
+	}
+	a.keeper.Store(nil)
+	if cfg.Mode == daemon.Enforce && cfg.Backup.Store != nil {
+		a.startKeeper(ctx)
 	}
 	if cfg.Mode == daemon.Enforce && cfg.Former.URL != "" {
 		g.Go(func() { a.retireFormer(ctx) })

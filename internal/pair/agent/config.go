@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/url"
-	"path/filepath"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -17,7 +16,9 @@ import (
 	etcdapi "twok/internal/etcd/api"
 	etcdprocess "twok/internal/etcd/process"
 	etcdsettings "twok/internal/etcd/settings"
+	"twok/internal/pair/backup/keeper"
 	"twok/internal/pair/failover"
+	"twok/internal/pair/member"
 	"twok/internal/pair/observe"
 	"twok/internal/pair/stores"
 	"twok/internal/ui"
@@ -67,6 +68,8 @@ type Config struct {
 	HeartbeatURLFile     string        // empty: no heartbeat
 	HeartbeatURLInterval time.Duration // 1 min
 
+	Backup keeper.Settings
+
 	ClaimAfter time.Duration // from the last contact with the other member until a claim; 20 s
 	// HeadStart is added to ClaimAfter for everyone but the former leader, or the older etcd; 0.5 s,
 	// less with a short ClaimAfter.
@@ -112,6 +115,7 @@ func Defaults() Config {
 		Mode: daemon.Enforce, StopOnLoss: true, ClaimAfter: 20 * time.Second, RecordIdle: time.Minute,
 		TokenInterval: time.Minute, MinRun: 30 * time.Second, HoldDown: 5 * time.Second,
 		ReturnAfter: 5 * time.Minute, NotifyAfter: time.Minute, HeartbeatURLInterval: time.Minute,
+		Backup: keeper.Defaults(),
 	}
 }
 
@@ -197,6 +201,9 @@ func (c Config) Validate() error {
 	if c.Tick < time.Millisecond || c.Tick > c.ClaimAfter/4 {
 		bad("tick is %v: it must be between 1ms and a quarter of claim-after", c.Tick)
 	}
+	if c.Backup.URL != "" && c.Backup.Keep < 1 {
+		bad("backup-keep is %d: it must be at least 1", c.Backup.Keep)
+	}
 	positive := map[string]time.Duration{
 		"record interval": c.RecordIdle, "token interval": c.TokenInterval, "min-run": c.MinRun,
 	}
@@ -241,7 +248,7 @@ func (c Config) Params() failover.Params {
 	return p
 }
 
-func (c Config) walDir() string { return filepath.Join(c.DataDir, "member", "wal") }
+func (c Config) walDir() string { return member.WALPath(c.DataDir) }
 
 // The timeouts of calls to another site. They leave room for a new connection with TLS, several
 // round trips of 200 ms, and lost packets. A claim does not wait for them: see readHedged and

@@ -53,6 +53,7 @@ func (a *Agent) serveControl(ctx context.Context, dir fs.FileInfo) {
 		}
 		_ = json.NewEncoder(w).Encode(control.AnswerOf(out, err)) // it fails if the command has gone
 	})
+	mux.HandleFunc("POST "+control.BackupRoute, a.serveBackup)
 	srv := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second}
 	defer context.AfterFunc(ctx, func() { srv.Close() })()
 	for failures := 0; ctx.Err() == nil; failures++ {

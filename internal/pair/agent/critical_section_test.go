@@ -107,7 +107,7 @@ func TestAppendAgainInHeldSection(t *testing.T) {
 		t.Fatal(err)
 	}
 	act := failover.Action{Kind: failover.Append, Term: 6 << 32, Forced: true}
-	if err := a.append(act); err == nil || !strings.Contains(err.Error(), "move it away") {
+	if err := a.append(t.Context(), act); err == nil || !strings.Contains(err.Error(), "move it away") {
 		t.Fatalf("beside a foreign file: %v", err)
 	}
 	if err := os.Remove(mine); err != nil {
@@ -116,7 +116,7 @@ func TestAppendAgainInHeldSection(t *testing.T) {
 	if got := reads(t, a); got != d {
 		t.Fatalf("\n got %+v\nwant %+v", got, d)
 	}
-	if err := a.append(act); err != nil {
+	if err := a.append(t.Context(), act); err != nil {
 		t.Fatal(err)
 	}
 	got := reads(t, a) // the append's one entry, and the one after its snapshot

@@ -20,6 +20,7 @@ import (
 	etcdapi "twok/internal/etcd/api"
 	etcdprocess "twok/internal/etcd/process"
 	etcdsettings "twok/internal/etcd/settings"
+	"twok/internal/pair/backup/objects"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/preflight"
 	"twok/internal/pair/stores"
@@ -37,6 +38,7 @@ type Daemon struct {
 	// startsEtcd says that a supervised etcd waits for this configuration, so that a refusal would
 	// keep it down. It holds for the first one alone.
 	startsEtcd bool
+	isStarting bool     // the configuration is the first one, which no earlier one could stand in for
 	trace      *os.File // nil without --trace
 
 	// agent is nil while no etcd has run on this machine and no data directory was given, because an
@@ -76,7 +78,9 @@ func NewDaemon(ctx context.Context, cfg Config, p daemon.Process) (*Daemon, erro
 		p.Log.Warn(warning.What, zap.String("remedy", warning.Remedy))
 	}
 	d.startsEtcd = len(p.Args) > 0
+	d.isStarting = true
 	err := d.Reload(ctx, cfg)
+	d.isStarting = false
 	d.startsEtcd = false
 	if err != nil {
 		return nil, errors.Join(permissionHint(err), d.closeTrace())
@@ -183,6 +187,11 @@ func (d *Daemon) complete(ctx context.Context, cfg Config) (Config, error) {
 	cfg.Circular = stores.Circular
 	cfg.ArbiterHost = stores.Host(cfg.ArbiterName)
 
+	cfg.Backup.Store, err = d.openBackup(cfg)
+	if err != nil {
+		return cfg, err
+	}
+
 	found, err := d.etcd.Resolve(ctx, cfg.Given)
 	if err != nil {
 		return cfg, etcdsettings.Explain(err)
@@ -207,6 +216,19 @@ func (d *Daemon) complete(ctx context.Context, cfg Config) (Config, error) {
 		err = nil
 	}
 	return cfg, err
+}
+
+// openBackup fails only where no etcd depends on it, because no member may lose its agent or its
+// start over a backup. Otherwise each use of the store returns the error, and the status shows it.
+func (d *Daemon) openBackup(cfg Config) (objects.Store, error) {
+	if cfg.Backup.URL == "" {
+		return nil, nil
+	}
+	store, err := stores.OpenBackup(cfg.Backup.URL, cfg.ArbiterName)
+	if err != nil && d.isStarting {
+		return objects.Failing{Err: err}, nil
+	}
+	return store, err
 }
 
 // sameDirectory refuses to supervise an etcd whose data directory is not the agent's. That etcd

@@ -271,6 +271,9 @@ const fileTimeout = 5 * time.Minute
 
 // perform carries out one action within its timeout, and puts the outcome into e.
 func (x *executor) perform(ctx context.Context, act failover.Action, e *failover.Event) error {
+	if act.Kind == failover.Append { // a forced one may download a backup, which takes its own time
+		return setOutcome(e, x.append(ctx, act))
+	}
 	timeout := fileTimeout
 	switch act.Kind {
 	case failover.ReadRecord, failover.Swap:
@@ -291,8 +294,6 @@ func (x *executor) perform(ctx context.Context, act failover.Action, e *failover
 		return setOutcome(e, x.stop(ctx))
 	case failover.ReadData:
 		return x.readData(ctx, act, e)
-	case failover.Append:
-		return setOutcome(e, x.append(act))
 	case failover.Undo:
 		return setOutcome(e, x.undo(act))
 	case failover.Release:

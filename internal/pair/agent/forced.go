@@ -36,12 +36,19 @@ func (x *executor) checkSpaceFor(swap failover.Action) error {
 // overridden survivor can share a configuration with this member until the whole append is in
 // force, so half an append would let Raft mix the two histories. It returns the plan as it was
 // carried out, and where the replaced WAL is.
-func (x *executor) appendForced(plan walsurgery.Plan) (_ walsurgery.Plan, aside string, err error) {
+func (x *executor) appendForced(ctx context.Context,
+	plan walsurgery.Plan) (_ walsurgery.Plan, aside string, err error) {
 	formerID := x.section.log.Summary().MemberID
 	own := x.stateFile.OwnClaim()
 	claim := bump.Claim{RecordID: own.RecordID, Generation: own.Generation}
-	bumped, err := bump.Prepare(x.log, x.cfg().DataDir, x.section.log, plan, claim)
-	if errors.Is(err, bump.ErrUnsupported) {
+	recovery, err := x.copyForClaim(ctx)
+	if err != nil {
+		return plan, "", err
+	}
+	bumped, err := bump.Prepare(x.log, x.cfg().DataDir, x.section.log, plan, claim, recovery)
+	if errors.Is(err, bump.ErrUnsupported) && recovery != nil {
+		err = copyError(err)
+	} else if errors.Is(err, bump.ErrUnsupported) {
 		x.log.Warn("the revision goes backward: restart every client that has a watch", zap.Error(err))
 		plan.Snapshot = false
 		err = nil

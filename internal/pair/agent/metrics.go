@@ -46,6 +46,27 @@ var (
 				emit(float64(n.Undelivered))
 			}
 		})
+	_ = statusGauge("twok_backup_failing", "",
+		"1 while backups fail or are overdue, or the log of a lone member is not copied; otherwise 0",
+		func(st *Status, emit emitFunc) {
+			if st.Backup != nil {
+				emit(daemon.Truth(st.Backup.Problem != ""))
+			}
+		})
+	_ = statusGauge("twok_backup_timestamp_seconds", "",
+		"when the newest snapshot that this agent has seen in the store was taken",
+		func(st *Status, emit emitFunc) {
+			if st.Backup != nil && !st.Backup.SnapshotAt.IsZero() {
+				emit(float64(st.Backup.SnapshotAt.Unix()))
+			}
+		})
+	_ = statusGauge("twok_backup_copy_lag_seconds", "",
+		"how far the copy of the log is behind while this member is alone; otherwise 0",
+		func(st *Status, emit emitFunc) {
+			if st.Backup != nil {
+				emit(float64(st.Backup.CopyLagMS) / 1000)
+			}
+		})
 	_ = statusGauge("twok_slow", "cause",
 		"1 while this member's `disk`, `process`, `network` or `link` delays writes; otherwise 0",
 		func(st *Status, emit emitFunc) {

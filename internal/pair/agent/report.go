@@ -55,6 +55,10 @@ func (s Status) Report() agentreport.Report {
 		Weight: s.Weight, LastTakeover: s.LastTakeover, Stuck: s.Stuck,
 		Impaired: s.Impaired, Paused: s.Paused, Drain: s.Drain, LostWrites: s.LostWrites,
 		Notifications: s.Notifications, ClaimAfterMS: s.ClaimAfterMS, ClaimWaitMS: s.ClaimWaitMS}
+	if s.Backup != nil {
+		r.Backup = new(*s.Backup)
+		r.Backup.CopyLagMS = 0 // each change of the report is a write
+	}
 	for _, c := range s.Checks {
 		isNews := c.State == check.Refused && !preflight.Is(c.Name, preflight.RepeatsReason)
 		if isNews || c.State == check.Warning {

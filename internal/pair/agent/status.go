@@ -13,6 +13,7 @@ import (
 	"twok/internal/daemon/check"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/agentreport"
+	"twok/internal/pair/backup/keeper"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/observe"
 	"twok/internal/pair/statefile"
@@ -57,6 +58,8 @@ type Status struct {
 
 	Notifications *agentreport.Notifications `json:"notifications,omitempty"`
 
+	Backup *agentreport.Backup `json:"backup,omitempty"` // nil: none are made
+
 	Reload daemon.Reload `json:"reload,omitzero"`
 
 	Checks   []check.Result `json:"checks"`
@@ -75,11 +78,12 @@ type Status struct {
 	// Slow is set while this member of a pair, or this learner, delays the writes or would.
 	Slow observe.Slow `json:"slow,omitzero"`
 
-	facts        statusFacts // what Armed, Reason, Remedy and WaitingFor follow from
-	record       observe.RecordSummary
-	standing     observe.Standing
-	lastFailover uint64 // the generation of the last claim that was no drain
-	notified     bool   // see agentreport.Report
+	facts          statusFacts // what Armed, Reason, Remedy and WaitingFor follow from
+	record         observe.RecordSummary
+	standing       observe.Standing
+	backupStanding keeper.Standing
+	lastFailover   uint64 // the generation of the last claim that was no drain
+	notified       bool   // see agentreport.Report
 }
 
 // Why is the reason as a value.
@@ -139,7 +143,8 @@ func statusOf(s *failover.State, p etcdprocess.Process) Status {
 			Written: s.Rec.WrittenAt, Armed: armed, Why: why},
 		Etcd: EtcdStatus{State: etcdStates[s.Obs.Etcd], PID: p.PID,
 			Mode: string(p.Mode), Starts: p.Starts},
-		lastFailover: failover.LastFailover(s.Rec).Last,
+		backupStanding: keeper.StandingOf(s),
+		lastFailover:   failover.LastFailover(s.Rec).Last,
 	}
 	if t := s.LastTakeover; t.Generation != 0 {
 		st.LastTakeover = agentreport.Takeover{Generation: t.Generation, Way: t.Way(),
@@ -189,6 +194,7 @@ func (a *Agent) Status() Status {
 	st.BinaryReplaced = a.binaryReplaced.Load()
 	st.notified = a.news.notified.Load()
 	st.Notifications = a.news.delivery.Load()
+	a.showBackup(&st)
 	if lost := a.lostWrites.shown.Load(); lost != nil {
 		st.LostWrites = *lost
 	}

@@ -34,7 +34,7 @@ func (x *executor) plan(act failover.Action) (walsurgery.Plan, error) {
 }
 
 // append writes the entries of a claim to the WAL (P8, P18).
-func (x *executor) append(act failover.Action) error {
+func (x *executor) append(ctx context.Context, act failover.Action) error {
 	if x.section.lock == nil || x.section.log == nil {
 		return errors.New("the locks are not held")
 	}
@@ -53,7 +53,7 @@ func (x *executor) append(act failover.Action) error {
 	before := x.section.log.Summary()
 	aside := ""
 	if act.Forced {
-		plan, aside, err = x.appendForced(plan)
+		plan, aside, err = x.appendForced(ctx, plan)
 	} else {
 		err = x.section.log.Apply(plan)
 		if err == nil && len(plan.Remove) > 0 {

@@ -56,7 +56,23 @@ type Report struct {
 
 	Notifications *Notifications `json:"notifications,omitempty"` // nil: the agent does not say
 
+	Backup *Backup `json:"backup,omitempty"` // nil: the agent makes none
+
 	Offer *Offer `json:"offer,omitempty"`
+}
+
+// BackupCheck is the warning that repeats Backup.Problem.
+const BackupCheck = "backup"
+
+// Backup says how an agent's backups are doing.
+type Backup struct {
+	SnapshotAt time.Time `json:"snapshot_at,omitzero"` // the newest one that it has seen in the store
+	Key        string    `json:"key,omitempty"`        // the ID of the pair's key, if it has that key
+	// CopiesLog says that the member is alone, and that its newest writes are in the store.
+	CopiesLog bool   `json:"copies_log,omitempty"`
+	CopyLagMS int64  `json:"copy_lag_ms,omitempty"` // only in /health
+	Problem   string `json:"problem,omitempty"`
+	Remedy    string `json:"remedy,omitempty"`
 }
 
 // Notifications says which URLs an agent has, and whether its messages arrive.

@@ -301,7 +301,7 @@ func TestV2DataAreNotDropped(t *testing.T) {
 		}
 		n.Kill()
 		s := begin(t, n, 3, nil)
-		_, err = Prepare(zap.NewNop(), s.dir, s.log, s.plan, s.claim)
+		_, err = Prepare(zap.NewNop(), s.dir, s.log, s.plan, s.claim, nil)
 		if !errors.Is(err, ErrUnsupported) || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("with --snapshot-count %s: %v", c.snapshotCount, err)
 		}

@@ -40,7 +40,8 @@ func applyRequests(c *replay.Copy, log *walsurgery.Log, applied uint64) error {
 
 // raise writes Key at the new revision, and schedules the compaction up to there, which etcd
 // carries out when it starts. It refuses older revisions from the first moment on.
-func raise(lg *zap.Logger, c *replay.Copy, claim Claim, end walsurgery.Position) (Bump, error) {
+func raise(lg *zap.Logger, c *replay.Copy, claim Claim, end walsurgery.Position,
+	copied *Copied) (Bump, error) {
 	found, err := c.KV.Range(context.Background(), []byte(Key), nil, mvcc.RangeOptions{})
 	if err != nil {
 		return Bump{}, fmt.Errorf("read %s: %w", Key, err)
@@ -53,7 +54,7 @@ func raise(lg *zap.Logger, c *replay.Copy, claim Claim, end walsurgery.Position)
 		}
 	}
 	b := Bump{Claim: claim, From: found.Rev, To: history.target(found.Rev, claim),
-		Index: end.Index, Term: end.Term}
+		Index: end.Index, Term: end.Term, Copied: copied}
 	kv := &mvccpb.KeyValue{Key: []byte(Key), CreateRevision: b.To, ModRevision: b.To, Version: 1}
 	if len(found.KVs) > 0 {
 		kv.CreateRevision = found.KVs[0].CreateRevision

@@ -11,6 +11,7 @@
 //
 //  1. [Prepare] applies the rest of the log and the append to a copy of the database, bumps that
 //     copy, and writes it as member/snap/<index>.snap.db, with its .snap file. etcd ignores both.
+//     With a [Recovery], a newer database takes the place of that copy and of the log's requests.
 //  2. The append with the snapshot's record (walsurgery.WithSnapshot) enters the WAL in one step.
 //  3. [Settle] renames the copy over the database. If it does not get that far, etcd does the same
 //     at its start, because its database is behind the snapshot.

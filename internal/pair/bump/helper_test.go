@@ -59,7 +59,7 @@ func (s *section) open() {
 
 func (s *section) prepare() Bump {
 	s.t.Helper()
-	b, err := Prepare(zap.NewNop(), s.dir, s.log, s.plan, s.claim)
+	b, err := Prepare(zap.NewNop(), s.dir, s.log, s.plan, s.claim, nil)
 	must(s.t, err)
 	return b
 }

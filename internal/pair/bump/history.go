@@ -38,6 +38,15 @@ type Bump struct {
 	// Index and Term are those of the last entry of the claim's append.
 	Index uint64 `json:"index"`
 	Term  uint64 `json:"term"`
+	// Copied is nil unless the claim has recovered writes of the overridden member.
+	Copied *Copied `json:"copied,omitempty"`
+}
+
+// Copied is the last entry of another log that a forced claim has applied (P39).
+type Copied struct {
+	Index  uint64 `json:"index"`
+	Term   uint64 `json:"term"`
+	Member uint64 `json:"member,string"` // whose log that is
 }
 
 // History has the bumps that a key space went through, oldest first.

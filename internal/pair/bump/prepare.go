@@ -66,14 +66,18 @@ func appliedIndexOf(dataDir string) (uint64, error) {
 	return applied, errors.Join(err, db.Close())
 }
 
+// Recovery fills an empty file with a database that is newer than the member's log, and says up to
+// which entry. If it returns nil, the file is still empty.
+type Recovery func(*os.File) (*Copied, error)
+
 // Prepare writes the files of the plan's snapshot. They have no effect until the plan is applied.
 // The caller holds the locks, and calls [Settle] afterwards, whatever the outcome of this call and
-// of the append.
+// of the append. recovery may be nil.
 //
 // Errors: ErrUnsupported, member.ErrDatabase, member.ErrInconsistent, or of the file system.
 func Prepare(lg *zap.Logger, dataDir string, log *walsurgery.Log, plan walsurgery.Plan,
-	claim Claim) (Bump, error) {
-	b, err := prepare(lg, dataDir, log, plan, claim)
+	claim Claim, recovery Recovery) (Bump, error) {
+	b, err := prepare(lg, dataDir, log, plan, claim, recovery)
 	if err != nil {
 		return Bump{}, fmt.Errorf("prepare the database of the forced claim in %s: %w", dataDir, err)
 	}
@@ -81,7 +85,7 @@ func Prepare(lg *zap.Logger, dataDir string, log *walsurgery.Log, plan walsurger
 }
 
 func prepare(lg *zap.Logger, dataDir string, log *walsurgery.Log, plan walsurgery.Plan,
-	claim Claim) (b Bump, err error) {
+	claim Claim, recovery Recovery) (b Bump, err error) {
 	if err := checkNoV2Data(dataDir, log); err != nil {
 		return b, err
 	}
@@ -91,7 +95,7 @@ func prepare(lg *zap.Logger, dataDir string, log *walsurgery.Log, plan walsurger
 	dir := snapDir(dataDir)
 	var members []byte
 	err = create(filepath.Join(dir, workDatabase), func(f *os.File) (err error) {
-		b, members, err = writeDatabase(lg, dataDir, f, log, plan, claim)
+		b, members, err = writeDatabase(lg, dataDir, f, log, plan, claim, recovery)
 		return err
 	})
 	if err != nil {
@@ -128,7 +132,7 @@ func prepare(lg *zap.Logger, dataDir string, log *walsurgery.Log, plan walsurger
 // writeDatabase fills an empty file with the database as of the end of the append. members is the
 // data of the snapshot file.
 func writeDatabase(lg *zap.Logger, dataDir string, f *os.File, log *walsurgery.Log,
-	plan walsurgery.Plan, claim Claim) (b Bump, members []byte, err error) {
+	plan walsurgery.Plan, claim Claim, recovery Recovery) (b Bump, members []byte, err error) {
 	src, err := member.OpenDB(member.DBPath(dataDir))
 	if err != nil {
 		return b, nil, err
@@ -140,10 +144,14 @@ func writeDatabase(lg *zap.Logger, dataDir string, f *os.File, log *walsurgery.L
 	}
 	// Not by its name, under which whoever owns the directory could have put a link by now.
 	path := fmt.Sprintf("/proc/self/fd/%d", f.Fd())
-	err = replay.OnCopy(src, path, func(c *replay.Copy) (err error) {
-		if err := applyRequests(c, log, applied); err != nil {
-			return err
+	var copied *Copied
+	if recovery != nil {
+		copied, err = recovery(f)
+		if err != nil {
+			return b, nil, err
 		}
+	}
+	finish := func(c *replay.Copy) (err error) {
 		if err := leaveAlone(c.Cluster, log, applied, plan); err != nil {
 			return err
 		}
@@ -152,8 +160,18 @@ func writeDatabase(lg *zap.Logger, dataDir string, f *os.File, log *walsurgery.L
 			return err
 		}
 		markApplied(c, plan)
-		b, err = raise(lg, c, claim, plan.End)
+		b, err = raise(lg, c, claim, plan.End, copied)
 		return err
+	}
+	if copied != nil {
+		err = replay.OnFile(path, src, finish)
+		return b, members, err
+	}
+	err = replay.OnCopy(src, path, func(c *replay.Copy) error {
+		if err := applyRequests(c, log, applied); err != nil {
+			return err
+		}
+		return finish(c)
 	})
 	return b, members, err
 }

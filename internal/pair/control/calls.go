@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"twok/arbiter"
+	"twok/internal/pair/backup"
 	"twok/internal/pair/maintain"
 )
 
@@ -22,6 +23,7 @@ const (
 	StartRoute      = "/start"
 	HandOverRoute   = "/hand-over"
 	AllowStartRoute = "/allow-start"
+	BackupRoute     = "/backup"
 )
 
 // AnnounceStart tells the agent that etcd is about to start, and returns when etcd may be run. If
@@ -56,6 +58,35 @@ func AllowStart(ctx context.Context, dataDir string) (answer AllowStartAnswer, e
 		err = json.Unmarshal(body, &answer)
 	}
 	return answer, err
+}
+
+// BackupRequest asks for a snapshot.
+type BackupRequest struct {
+	Rate uint64 // bytes a second; zero: any
+}
+
+// BackupAnswer has a snapshot, an error, or both if only the deletion of older ones has failed.
+type BackupAnswer struct {
+	Saved backup.Item
+	Error string
+}
+
+// Backup returns when the agent has saved a snapshot, or has failed to.
+//
+// Errors: ErrNoAgent, of the connection, or the agent's.
+func Backup(ctx context.Context, dataDir string, q BackupRequest) (backup.Item, error) {
+	body, err := json.Marshal(q)
+	if err == nil {
+		body, err = post(ctx, dataDir, BackupRoute, body)
+	}
+	var a BackupAnswer
+	if err == nil {
+		err = json.Unmarshal(body, &a)
+	}
+	if err == nil && a.Error != "" {
+		err = errors.New(a.Error)
+	}
+	return a.Saved, err
 }
 
 // HandOverRequest tells the agent that etcd is about to stop, and asks it for a hand-over. The

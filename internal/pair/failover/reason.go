@@ -207,7 +207,7 @@ var reasonText = [numReasons]text{
 		"docs/tasks/force-claim.md"},
 	SwapLost: {"swap-lost", "another write to the record came first: the record is read again"},
 	OnlyCopy: {"alone", "this member has the only copy of the newest writes: bring the other member " +
-		"back, and take a snapshot now (docs/backup.md); if its disk is lost, see " +
+		"back, and check its backups (docs/backup.md); if its disk is lost, see " +
 		"docs/tasks/replace-machine.md"},
 	OneMember: {"one-member", "one member, not protected: `twok pair init` here prints the " +
 		"command to run on a second machine; with kubeadm, see docs/tasks/grow-kubeadm.md"},

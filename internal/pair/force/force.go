@@ -12,6 +12,7 @@ import (
 
 	"twok/arbiter"
 	etcdapi "twok/internal/etcd/api"
+	"twok/internal/pair/backup"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/readback"
 )
@@ -68,6 +69,11 @@ type Case struct {
 	// IgnoreNotes lets Order and EndRecord write over an agent's note that came after Plan. Such a
 	// note is a sign of life, so this is only for an operator who overrides those.
 	IgnoreNotes bool
+	WithoutCopy bool // see IsWithoutCopy
+	// Copy is the last object that the member's agent will recover, and CopyText says what is known
+	// of the copy if that is zero. Both are empty without backups.
+	Copy     backup.Item
+	CopyText string
 
 	others []string // client URLs that are known not to be the named member's
 }
@@ -241,6 +247,9 @@ func (c Case) fork() (fork arbiter.Position) {
 // sharedEnd is how much of the overridden history the named member has at most. If it cannot have
 // rejoined since the fork, its entries beyond the fork are of another history.
 func (c Case) sharedEnd() uint64 {
+	if c.Copy.End.Index != 0 {
+		return c.Copy.End.Index
+	}
 	fork := c.fork()
 	// A rejoin gives a new ID, so a former survivor has not rejoined.
 	survived := slices.ContainsFunc(c.Record.History[:], func(h arbiter.HistoryEntry) bool {

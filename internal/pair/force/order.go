@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"twok/arbiter"
@@ -37,9 +38,19 @@ func (c Case) Order(ctx context.Context, r arbiter.Register, by string) (arbiter
 	}
 }
 
+// withoutCopy begins the reason of an order that leaves the backups alone. Every release keeps the
+// reason when it carries an order out, and replaces it at the next one.
+const withoutCopy = "forced without the copy by "
+
+// IsWithoutCopy says whether the record's forced claim is to use the member's own data alone (P39).
+func IsWithoutCopy(rec arbiter.Record) bool { return strings.HasPrefix(rec.Reason, withoutCopy) }
+
 func (c Case) newOrder(by string) arbiter.Record {
 	ref, _, _ := c.Reference()
 	reason := fmt.Sprintf("forced by %s", by)
+	if c.WithoutCopy {
+		reason = withoutCopy + by
+	}
 	if c.Record.Survivor.ID != 0 {
 		reason += fmt.Sprintf(" over %s of generation %d",
 			formatMember(c.Record.Survivor), c.Record.Generation)

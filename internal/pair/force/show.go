@@ -70,7 +70,17 @@ func (c Case) Show(out io.Writer, now time.Time) error {
 		// No time is given, because each restart and each vote writes the log without adding an entry.
 		row("its log", "to index %d, %s", c.End.Index, c.EndSource)
 	}
+	hasCopy := c.Copy.End.Index != 0
+	copiedAt := recordtext.Time(c.Copy.Time.UnixMilli(), now)
+	if hasCopy {
+		row("the copy", "to index %d, revision %d, written %s; it is applied first", c.Copy.End.Index,
+			c.Copy.Revision, copiedAt)
+	} else if c.CopyText != "" {
+		row("the copy", "%s", c.CopyText)
+	}
 	switch n, known := c.GivenUp(); {
+	case hasCopy && n == 0:
+		row("data loss", "what the other member acknowledged after the copy's end")
 	case !known:
 		row("data loss", "not known: whatever the other member acknowledged beyond this one's data")
 	case n == 0:
@@ -79,7 +89,7 @@ func (c Case) Show(out io.Writer, now time.Time) error {
 		row("data loss", "at least %d entries up to index %d%s, and any later ones", n, ref, asOf)
 	}
 	switch fork := c.fork().Index; {
-	case fork == 0:
+	case fork == 0, hasCopy:
 	case c.End.Index == 0:
 		row("", "the survivor was alone from index %d, and the loss may begin there or earlier", fork)
 	case c.End.Index+1 < fork:

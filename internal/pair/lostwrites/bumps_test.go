@@ -30,7 +30,7 @@ func (p *pair) force(site string, generation uint64) {
 	plan, err := log.Plan(nil, walsurgery.MinTerm(generation<<32), walsurgery.WithSnapshot())
 	p.Must(err)
 	claim := bump.Claim{RecordID: recordID, Generation: generation}
-	_, err = bump.Prepare(zap.NewNop(), dir, log, plan, claim)
+	_, err = bump.Prepare(zap.NewNop(), dir, log, plan, claim, nil)
 	p.Must(err)
 	p.Must(log.Apply(plan))
 	p.Must(bump.Settle(p.WaitContext(), dir, lock, log.Summary()))

@@ -8,6 +8,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
+
+	"twok/internal/pair/bump"
 )
 
 // Status says what the other history has made of a key.
@@ -57,6 +59,15 @@ func (l *Listing) Compare(ctx context.Context, c clientv3.KV) error {
 		return l.compareFounded(ctx, ofCluster{c, l.Fork.PairCluster})
 	}
 	c = ofCluster{c, l.Cluster}
+	if l.mayBeCopied {
+		theirs, err := bumpsAt(ctx, c)
+		if err != nil {
+			return fmt.Errorf("read %s, which says what a forced claim has recovered: %w", bump.Key, err)
+		}
+		if err := l.list(l.d.afterCopy(l.ofLogs, theirs)); err != nil {
+			return err
+		}
+	}
 	if err := l.narrow(ctx, c); err != nil {
 		return err
 	}

@@ -34,6 +34,9 @@
 //     wrote the token, so one leader wrote both logs. A claimer that was alone once may have
 //     reused the term after a rollback, so it vouches only for the log up to that time.
 //
+// A forced claim that has applied a copy of this log has noted its end, which is then the fork
+// (copied.go). Without the other history's keys, a member that made backups has no highest fork.
+//
 // The record's bounds assume that it knows the claims since the token, that a single claim which no
 // token has followed was appended, and that both logs count from the same first entry. A restored
 // snapshot counts anew, so a claim that forks below the token's entry gives no bound. If the

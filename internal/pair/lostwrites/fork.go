@@ -15,6 +15,8 @@ import (
 type Fork struct {
 	// The other history has each entry below Low, and none from High on.
 	Low, High uint64
+	// Revision is that of the last shared entry, if the other history has noted it. Otherwise zero.
+	Revision int64
 	// Other is the first entry of the other history that this one does not have, as far as it is
 	// known.
 	Other walsurgery.Position

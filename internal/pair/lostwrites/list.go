@@ -8,6 +8,7 @@ import (
 
 	etcdapi "twok/internal/etcd/api"
 	"twok/internal/pair/agentreport"
+	"twok/internal/pair/backup"
 	"twok/internal/pair/bump"
 	"twok/internal/pair/digest"
 	pairtoken "twok/internal/pair/token"
@@ -46,7 +47,10 @@ type Listing struct {
 	ShowValues bool
 
 	d      *dir
-	madeBy map[int64]uint64 // the entry that made a revision, where that is known
+	ofLogs Fork // as the sources give it, which know nothing of a copy of the log
+	// mayBeCopied says that Fork still waits for the other history's bumps.
+	mayBeCopied bool
+	madeBy      map[int64]uint64 // the entry that made a revision, where that is known
 }
 
 // Close closes the files; the values can no longer be read.
@@ -138,15 +142,37 @@ func Open(path, copyDir string, s Sources) (*Listing, error) {
 	l := &Listing{Dir: d.path, Member: d.summary.MemberID, Cluster: d.summary.ClusterID,
 		Applied: d.applied, Committed: max(d.applied, d.summary.HardState.Commit),
 		First: d.summary.First, Last: d.summary.Last, Alone: d.alone(), Compacted: d.compacted, d: d}
-	fork, err := d.fork(s)
+	l.ofLogs, err = d.fork(s)
 	if err == nil {
-		err = l.list(fork)
+		err = l.listFirst(s)
 	}
 	if err != nil {
 		d.close()
 		return nil, fmt.Errorf("list lost writes of %s: %w", d.path, err)
 	}
 	return l, nil
+}
+
+// listFirst lists by what is known without the endpoints.
+func (l *Listing) listFirst(s Sources) error {
+	switch {
+	case !l.d.mayBeCopied() || l.ofLogs.PairCluster != 0:
+		return l.list(l.ofLogs)
+	case s.Against == "":
+		l.mayBeCopied = true
+		err := l.list(l.d.withoutHighest(l.ofLogs))
+		l.note("a forced claim may have recovered these writes from the backups: pass --endpoints")
+		return err
+	}
+	other, err := memberDir(s.Against)
+	if err != nil {
+		return err
+	}
+	theirs, err := bumpsIn(other)
+	if err != nil {
+		return fmt.Errorf("read the other side: %w", err)
+	}
+	return l.list(l.d.afterCopy(l.ofLogs, theirs))
 }
 
 func (l *Listing) note(format string, args ...any) {
@@ -177,6 +203,10 @@ func (l *Listing) list(fork Fork) error {
 	b, err := d.revisionsAt(fork)
 	if err != nil {
 		return err
+	}
+	if fork.Revision != 0 {
+		b.lo = fork.Revision
+		b.hi = fork.Revision
 	}
 	l.LowRevision = b.lo
 	l.HighRevision = b.hi
@@ -270,6 +300,7 @@ func (l *Listing) listLeases() {
 func internal(key []byte) bool {
 	return string(key) == pairtoken.Key || string(key) == etcdapi.NudgeKey ||
 		string(key) == digest.Key || string(key) == bump.Key ||
+		strings.HasPrefix(string(key), backup.Prefix) ||
 		strings.HasPrefix(string(key), agentreport.Prefix) ||
 		strings.HasPrefix(string(key), agentreport.PreferredPrefix) ||
 		strings.HasPrefix(string(key), pairtoken.HoldPrefix)

@@ -41,6 +41,7 @@ const (
 	bucketRemoved = "members_removed"
 	bucketAlarm   = "alarm"
 	keyApplied    = "consistent_index"
+	keyTerm       = "term"
 	keyConfState  = "confState"
 )
 

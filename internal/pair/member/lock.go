@@ -29,6 +29,9 @@ var (
 // DBPath is the database of a data directory, the file whose flock etcd waits for.
 func DBPath(dataDir string) string { return filepath.Join(dataDir, "member", "snap", "db") }
 
+// WALPath is the WAL of a data directory.
+func WALPath(dataDir string) string { return filepath.Join(dataDir, "member", "wal") }
+
 // Lock holds flock(LOCK_EX) of a member's database. Safe for concurrent use.
 // It proves that no other etcd has the database; that none has the WAL is proved
 // by wal.Open alone (see the package comment).

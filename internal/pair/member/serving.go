@@ -65,6 +65,14 @@ func (s Serving) Data(log *walsurgery.Log, termAt uint64, site ...string) (failo
 	return d, errors.Join(err, recentErr)
 }
 
+// TokenIndex is the index of the entry that wrote the token. It is zero if the log no longer has
+// that entry, and for the zero Serving.
+func (s Serving) TokenIndex(log *walsurgery.Log) (uint64, error) {
+	token, _ := s.db.token.decoded() // one that cannot be read has an entry too
+	_, index, err := tokenEntry(log, s.db, token.Term)
+	return index, err
+}
+
 // recentEntries is how many applied entries stand for those that a claim will meet. It bounds the
 // time of a read, and how long a single odd request keeps a member from being armed.
 const recentEntries = 10_000

@@ -32,7 +32,9 @@ type Told struct {
 	// Unheard says that the message of it was given up, so the other agent has to send its own.
 	Unheard bool `json:"unheard,omitempty"`
 	// NoWrites says that an outage was reported, and its end was not.
-	NoWrites    bool               `json:"no_writes,omitempty"`
+	NoWrites bool `json:"no_writes,omitempty"`
+	// BackupsFail says that a problem of the backups was reported, and its end was not.
+	BackupsFail bool               `json:"backups_fail,omitempty"`
 	Takeover    string             `json:"takeover,omitempty"`    // the ID of the last one
 	LostWrites  string             `json:"lost_writes,omitempty"` // the member ID of the last ones
 	Credentials map[string]Notice  `json:"credentials,omitempty"` // by name
@@ -46,6 +48,7 @@ func (t Told) After(earlier Told) Told {
 	t.Unprotected = t.Unprotected || earlier.Unprotected
 	t.Unheard = t.Unheard || earlier.Unheard
 	t.NoWrites = t.NoWrites || earlier.NoWrites
+	t.BackupsFail = t.BackupsFail || earlier.BackupsFail
 	t.Takeover = cmp.Or(t.Takeover, earlier.Takeover)
 	t.LostWrites = cmp.Or(t.LostWrites, earlier.LostWrites)
 	if len(t.Credentials) == 0 {
@@ -80,6 +83,8 @@ type State struct {
 	confirmedAt int64     // as in Writer
 	hasNewSign  bool      // the last view had such a sign
 	repeatAt    time.Time // of the outage's message
+	// backupAsToldAt is when the backups last were as Told has them.
+	backupAsToldAt time.Time
 }
 
 // Step returns the next state, and the messages that a view calls for, without their stamps.
@@ -125,6 +130,10 @@ func Step(s State, v View) (_ State, messages []notify.Message) {
 		s.Unprotected = true
 		say(notify.Unprotected,
 			"The etcd pair is not protected, because "+v.problem()+"; run twok status.")
+	}
+	s, event, text := s.withBackups(v)
+	if event != "" {
+		say(event, text)
 	}
 	s.Renewals, v.Credentials = withStarts(s.Renewals, v)
 	if due := dueCredentials(s.Credentials, v); len(due) > 0 {

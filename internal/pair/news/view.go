@@ -41,6 +41,9 @@ func (v View) problem() string {
 	switch {
 	case gap.Cause != protection.NotArmed:
 	case v.phase() == failover.Alone && v.Own.Why() == failover.OnlyCopy:
+		if b := v.Own.Backup; b != nil && b.CopiesLog {
+			return v.name() + " is still alone, and its newest writes are also in the backups"
+		}
 		return v.name() + " is still alone, with the only copy of the newest writes"
 	case v.phase() == failover.Leaderless:
 		return fmt.Sprintf("%s has no leader and accepts no writes (%s)", v.name(), v.Own.Reason)

@@ -39,7 +39,45 @@ func Space(database, requests int64) uint64 {
 
 // OnCopy copies src into the empty file at path, and calls use. The file is complete when OnCopy
 // returns nil, but not synced. Its consistent_index is that of src, unless use changes it.
-func OnCopy(src *member.DBFile, path string, use func(*Copy) error) (err error) {
+func OnCopy(src *member.DBFile, path string, use func(*Copy) error) error {
+	return on(path, func(be backend.Backend) error { return copyTo(be, src, schema.AllBuckets) }, use)
+}
+
+// OnFile is OnCopy for a file that is a copy already. Its pages are trusted, so this process must
+// have written it, or have verified its hash. Unless owner is nil, the file first gets that
+// database's members and versions, so that the owner's etcd can start on it.
+func OnFile(path string, owner *member.DBFile, use func(*Copy) error) error {
+	return on(path, func(be backend.Backend) error {
+		if owner == nil {
+			return nil
+		}
+		return adopt(be, owner)
+	}, use)
+}
+
+func adopt(be backend.Backend, owner *member.DBFile) error {
+	buckets := []backend.Bucket{schema.Members, schema.MembersRemoved, schema.Cluster}
+	tx := be.BatchTx()
+	tx.LockOutsideApply()
+	for _, b := range buckets {
+		tx.UnsafeDeleteBucket(b)
+	}
+	tx.UnsafeDelete(schema.Meta, schema.MetaStorageVersionName)
+	err := owner.Each(string(schema.Meta.Name()), func(e member.Element) (bool, error) {
+		if !bytes.Equal(e.Key, schema.MetaStorageVersionName) {
+			return false, nil
+		}
+		version, err := e.Value()
+		tx.UnsafePut(schema.Meta, schema.MetaStorageVersionName, version)
+		return true, err
+	})
+	tx.Unlock()
+	be.ForceCommit()
+	return errors.Join(err, copyTo(be, owner, buckets))
+}
+
+// on opens the file in etcd's code, after prepare has completed it.
+func on(path string, prepare func(backend.Backend) error, use func(*Copy) error) (err error) {
 	// Where etcd's code cannot continue it ends the process or panics. Here that is an error. Its
 	// files stay open then, because it may hold their locks.
 	var etcdLog bytes.Buffer
@@ -58,7 +96,7 @@ func OnCopy(src *member.DBFile, path string, use func(*Copy) error) (err error) 
 	// Only this goroutine commits: a panic in one of etcd's own would end the process.
 	cfg.BatchInterval = 1 << 62
 	be := backend.New(cfg)
-	if err := copyTo(be, src); err != nil {
+	if err := prepare(be); err != nil {
 		return errors.Join(err, be.Close())
 	}
 	c := &Copy{Backend: be, Cluster: membership.NewCluster(lg)}
@@ -107,13 +145,13 @@ func (c *Copy) Apply(r *pb.InternalRaftRequest) {
 	}
 }
 
-// copyTo writes every element of the database into a new one. bbolt trusts the pages of a file, and
-// some of these may be damaged, so it does not get to see them.
-func copyTo(be backend.Backend, src *member.DBFile) error {
+// copyTo writes every element of these buckets into another database. bbolt trusts the pages of
+// a file, and some of these may be damaged, so it does not get to see them.
+func copyTo(be backend.Backend, src *member.DBFile, buckets []backend.Bucket) error {
 	tx := be.BatchTx()
 	tx.LockOutsideApply()
 	defer tx.Unlock()
-	for _, b := range schema.AllBuckets {
+	for _, b := range buckets {
 		tx.UnsafeCreateBucket(b)
 		pending := 0
 		err := src.Each(string(b.Name()), func(e member.Element) (bool, error) {
