@@ -109,8 +109,7 @@ func TestCopyFromASnapshot(t *testing.T) {
 		writes.complete()
 		more.complete()
 		lab.Until(p, "the new machine has the key", func() bool {
-			return strings.Contains(p.backup(0, survivor, "list"), " ok
-")
+			return strings.Contains(p.backup(0, survivor, "list"), " ok\n")
 		})
 	})
 }
