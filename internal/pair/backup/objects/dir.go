@@ -29,23 +29,33 @@ const (
 
 // Dir keeps objects in a directory, which may be on NFS. It never creates that directory, so that
 // an absent mount is noticed. It leaves room on the disk, which may be etcd's.
-func Dir(path string) Store { return Guard(path, dir(path)) }
+func Dir(path string) Store { return DirKeeping(path, 1e9) }
 
-type dir string
+// DirKeeping is Dir that leaves 5 % of the disk free: at least leastFree bytes, and at most 5 GB.
+func DirKeeping(path string, leastFree uint64) Store { return Guard(path, dir{path, leastFree}) }
 
-func (d dir) path(name string) string { return filepath.Join(string(d), name) }
+type dir struct {
+	root      string
+	leastFree uint64
+}
+
+func (d dir) path(name string) string { return filepath.Join(d.root, name) }
 
 // check hides fs.ErrNotExist, which would say that only an object is missing.
 func (d dir) check() error {
-	_, err := os.Stat(string(d))
+	_, err := os.Stat(d.root)
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("the directory %s does not exist; mount or create it", d)
+		return fmt.Errorf("the directory %s does not exist; mount or create it", d.root)
 	}
 	return err
 }
 
 func (d dir) Put(ctx context.Context, name string, r io.Reader, size int64) error {
-	err := d.put(ctx, name, r, size)
+	return AsFull(d.put(ctx, name, r, size))
+}
+
+// AsFull adds ErrFull to the error of a disk that has no room.
+func AsFull(err error) error {
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return fmt.Errorf("%w: %w; free some space on its disk", ErrFull, err)
 	}
@@ -59,7 +69,7 @@ func (d dir) put(ctx context.Context, name string, r io.Reader, size int64) erro
 	if _, err := os.Lstat(d.path(name)); err == nil {
 		return fs.ErrExist
 	}
-	f, err := os.CreateTemp(string(d), partialPrefix)
+	f, err := os.CreateTemp(d.root, partialPrefix)
 	if err != nil {
 		return err
 	}
@@ -81,7 +91,7 @@ func (d dir) sweep(fresh *os.File) error {
 	if err != nil {
 		return err
 	}
-	entries, err := os.ReadDir(string(d))
+	entries, err := os.ReadDir(d.root)
 	if err != nil {
 		return err
 	}
@@ -104,10 +114,10 @@ func (d dir) sweep(fresh *os.File) error {
 func (d dir) fill(f *os.File, r io.Reader, size int64) error {
 	for left := size; ; left -= flushSize {
 		var disk syscall.Statfs_t
-		if err := syscall.Statfs(string(d), &disk); err != nil {
+		if err := syscall.Statfs(d.root, &disk); err != nil {
 			return err
 		}
-		if err := checkRoom(disk, uint64(left)); err != nil {
+		if err := checkRoom(disk, uint64(left), d.leastFree); err != nil {
 			return err
 		}
 		if _, err := io.CopyN(f, r, min(left, flushSize)); err != nil {
@@ -121,16 +131,15 @@ func (d dir) fill(f *os.File, r io.Reader, size int64) error {
 
 // checkRoom refuses to write size bytes if too little would be left. Some file systems report no
 // sizes, or no inodes.
-func checkRoom(disk syscall.Statfs_t, size uint64) error {
+func checkRoom(disk syscall.Statfs_t, size, leastFree uint64) error {
 	free := disk.Bavail * uint64(disk.Bsize)
-	kept := min(max(disk.Blocks*uint64(disk.Bsize)/20, 1e9), 5e9)
+	kept := min(max(disk.Blocks*uint64(disk.Bsize)/20, leastFree), 5e9)
 	switch {
 	case disk.Blocks > 0 && free < size+kept:
-		return fmt.Errorf("%w: its disk has %s free, of which %s must stay free, and %s are to be "+
-			"written; free some space or enlarge the disk",
-			ErrFull, humanize.Bytes(free), humanize.Bytes(kept), humanize.Bytes(size))
+		return fmt.Errorf("%w: %s of its disk must stay free; free some space or enlarge the disk",
+			ErrFull, humanize.Bytes(kept))
 	case disk.Files > 0 && disk.Ffree < keptInodes:
-		return fmt.Errorf("%w: its disk has only %d free inodes; remove some files", ErrFull, disk.Ffree)
+		return fmt.Errorf("%w: its disk has almost no free inodes; remove some files", ErrFull)
 	}
 	return nil
 }
@@ -154,7 +163,7 @@ func (d dir) publish(partial, final string) error {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(SyncDir(folder), SyncDir(string(d)))
+	return cmp.Or(SyncDir(folder), SyncDir(d.root))
 }
 
 // SyncDir makes the names in a directory durable.

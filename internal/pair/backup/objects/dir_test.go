@@ -68,7 +68,7 @@ func TestRoomThatIsKept(t *testing.T) {
 		{0, 0, gb, 5000, false},
 	} {
 		disk := syscall.Statfs_t{Bsize: 1, Blocks: c.total, Bavail: c.free, Files: 1e6, Ffree: c.inodes}
-		if err := checkRoom(disk, c.size); errors.Is(err, ErrFull) != c.full {
+		if err := checkRoom(disk, c.size, gb); errors.Is(err, ErrFull) != c.full {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}

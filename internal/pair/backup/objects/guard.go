@@ -43,6 +43,15 @@ func CheckName(name string) error {
 	return checkSegments(folder, file)
 }
 
+// NotAbsent is for an error that is not the store's answer. A missing file of credentials must not
+// look like a missing object.
+func NotAbsent(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return errors.New(err.Error())
+	}
+	return err
+}
+
 // Guard adds the part of the contract that is the same everywhere. bare gets only valid names, and
 // a reader that yields exactly size bytes or an error. Its context ends when it stalls, and it is
 // left behind if it ignores that. Errors name the object, below place.
@@ -67,9 +76,12 @@ func (w *watch) pause()  { w.timer.Stop() }
 func (w *watch) resume() { w.timer.Reset(StallLimit) }
 
 // Progress notes that a call of several requests, such as a long listing, is still advancing.
-func Progress(ctx context.Context) {
+func Progress(ctx context.Context) { Allow(ctx, 0) }
+
+// Allow is Progress before a step that may take that much longer than StallLimit.
+func Allow(ctx context.Context, extra time.Duration) {
 	if w, ok := ctx.Value(watchKey{}).(*watch); ok {
-		w.resume()
+		w.timer.Reset(StallLimit + extra)
 	}
 }
 
@@ -112,8 +124,25 @@ func (g *guard) describe(verb, name string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("%s %s/%s: %w", verb, g.place, name, err)
+	text := passing.ReplaceAllString(err.Error(), "")
+	if strings.Contains(name, "/") {
+		text = strings.ReplaceAll(text, "/"+name, "/…")
+	}
+	return fmt.Errorf("%s %s/%s: %w", verb, g.place, name, reworded{err, text})
 }
+
+// passing matches what differs with each attempt, so that one fault would look like many: the
+// number of a temporary file, a local port, and the URL and the IDs of a request.
+var passing = regexp.MustCompile(`~\d+\b|\S+:\d+->|\b(Get|Put|Post|Delete) "http[^"]*": |` +
+	`https response error StatusCode: 0, |RequestID: [^,]*, |HostID: [^,]*, `)
+
+type reworded struct {
+	error
+	text string
+}
+
+func (r reworded) Error() string { return r.text }
+func (r reworded) Unwrap() error { return r.error }
 
 func (g *guard) Put(ctx context.Context, name string, r io.Reader, size int64) error {
 	err := CheckName(name)
