@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"strings"
 	"sync"
 	"time"
 )
@@ -135,11 +134,11 @@ var (
 func (s *Server) Require(a *Accounts) { s.accounts = a }
 
 // permitted says whether the request may go on. If not, it has sent the refusal.
-func (s *Server) permitted(w http.ResponseWriter, r *http.Request) bool {
+func (s *Server) permitted(w http.ResponseWriter, r *http.Request, key string) bool {
 	if s.accounts == nil {
 		return true
 	}
-	switch err := s.accounts.check(r, strings.TrimPrefix(r.URL.Path, "/")); {
+	switch err := s.accounts.check(r, key); {
 	case errors.Is(err, errNotYours):
 		refuse(w, http.StatusForbidden, err.Error())
 	case errors.Is(err, errWho), errors.Is(err, errPasted):

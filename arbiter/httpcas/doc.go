@@ -67,4 +67,6 @@
 //     it is started again: what the disk has is not known (A2).
 //   - S9 With Accounts, a request without known credentials is refused before its path is looked
 //     at. While the accounts cannot be read, every request is refused.
+//
+// A path with BackupsPath names no value. After S9 it goes to the BackupHandler, if there is one.
 package httpcas

@@ -29,7 +29,8 @@ type Server struct {
 	store     *store
 	leftovers []string
 	damaged   []string
-	accounts  *Accounts // nil: everybody
+	accounts  *Accounts     // nil: everybody
+	backups   BackupHandler // nil: it keeps none
 
 	complaint  sync.Mutex
 	complained time.Time
@@ -94,17 +95,21 @@ func (s *Server) HTTPServer(errorLog *log.Logger) *http.Server {
 	}
 }
 
-// ServeHTTP serves GET, HEAD and PUT of keys, and GET /healthz.
+// ServeHTTP serves GET, HEAD and PUT of keys, GET /healthz, and what HandleBackups has added.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	if r.URL.Path == "/healthz" {
 		s.health(w, r)
 		return
 	}
-	if !s.permitted(w, r) {
+	key := strings.TrimPrefix(r.URL.Path, "/")
+	if key, rest, ok := strings.Cut(key, BackupsPath); ok && s.backups != nil {
+		s.serveBackups(w, BackupRequest{r, key, rest})
 		return
 	}
-	key := strings.TrimPrefix(r.URL.Path, "/")
+	if !s.permitted(w, r, key) {
+		return
+	}
 	if err := checkKey(key); err != nil {
 		refuse(w, http.StatusBadRequest, err.Error())
 		return

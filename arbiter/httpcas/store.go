@@ -24,6 +24,7 @@ import (
 //	lock      flock of the serving process; holds its PID, for people
 //	v.KEY     the value of a key, "/" written as "%2F"
 //	t.KEY     an unfinished write; never read. t.healthz is that of the health check
+//	backups   a folder that belongs to the BackupHandler
 //
 // A value file is one line, then the value:
 //
@@ -232,7 +233,7 @@ func (s *store) scan() (leftovers, damaged []string, err error) {
 		return nil, nil, err
 	}
 	for _, name := range names {
-		if name == lockName || name == trialName {
+		if name == lockName || name == trialName || name == BackupsDir {
 			continue
 		}
 		key, isValue := strings.CutPrefix(name, valuePrefix)

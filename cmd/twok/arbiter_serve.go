@@ -8,21 +8,28 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"math"
 	"net"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
 
 	"twok/arbiter/httpcas"
 	"twok/internal/certfile"
 	"twok/internal/daemon/setting"
+	"twok/internal/pair/backup/objects/hosted"
 	"twok/internal/ui"
 )
 
 const exitInUse = 3 // of serve: directory or address taken
+
+const defaultBackupQuota = 10e9
 
 func arbiterServeCommand() *cli.Command {
 	return newServeCommand(&serveOptions{listen: "127.0.0.1:7379"})
@@ -30,12 +37,16 @@ func arbiterServeCommand() *cli.Command {
 
 // newServeCommand takes the defaults as an argument, because the service has other ones.
 func newServeCommand(o *serveOptions) *cli.Command {
+	o.backupQuota = defaultBackupQuota
 	return newCommand(o, &cli.Command{
 		Name:  "serve",
 		Usage: "run the built-in arbiter at a third site",
 		Description: `Stores the records of any number of pairs as files in DIR. Run it on a machine that
 fails independently of both members. On SIGTERM or SIGINT, it completes in-flight requests and
 exits.
+
+A pair whose --backup is the URL of its record keeps its backups in DIR/backups. They leave 5 % of
+the disk free for the records: at least 100 MB, and at most 5 GB.
 
 Beyond loopback, the server needs TLS, and --client-ca, --users-file, --tokens-file or
 --access-file. Without them it starts only with --insecure. Certificates, CAs and accounts are
@@ -55,6 +66,7 @@ type serveOptions struct {
 	cert, key, clientCA               string
 	usersFile, tokensFile, accessFile string
 	insecure, json                    bool
+	backupQuota                       int64
 }
 
 func (o *serveOptions) settings() setting.Set {
@@ -71,11 +83,31 @@ func (o *serveOptions) settings() setting.Set {
 			"require a bearer token from this `FILE`, one per line"),
 		setting.Text(&o.accessFile, "access-file", "`FILE` of accounts limited to specific records, "+
 			"with lines 'NAME,… token TOKEN' and 'NAME,… user USER:PASSWORD'"),
+		setting.Parsed(&o.backupQuota, "backup-quota",
+			"`SIZE` of the backups that each pair may keep here; 0 refuses backups",
+			parseSize, formatSize),
 		setting.Bool(&o.insecure, "insecure",
 			"beyond loopback, allow anonymous clients, and secrets over plain HTTP"),
 		setting.Bool(&o.json, "json",
 			"print one JSON object {url, listen, dir, pid, leftovers, damaged} when ready"),
 	}
+}
+
+func parseSize(text string) (int64, error) {
+	size, err := humanize.ParseBytes(text)
+	if err != nil || size > math.MaxInt64 {
+		return 0, errors.New("use a size such as 500MB or 10GB")
+	}
+	return int64(size), nil
+}
+
+// formatSize does not round, because the installer stores the text.
+func formatSize(size int64) string {
+	short := strings.ReplaceAll(humanize.Bytes(uint64(size)), " ", "")
+	if again, err := parseSize(short); err == nil && again == size {
+		return short
+	}
+	return strconv.FormatInt(size, 10)
 }
 
 func (o *serveOptions) run(c *cli.Context) error {
@@ -118,6 +150,7 @@ func (o *serveOptions) run(c *cli.Context) error {
 		return ui.Hint(err, "--listen must be HOST:PORT with an address of this machine")
 	}
 	s.Require(accounts)
+	s.HandleBackups(hosted.Handler(ctx, dir, o.backupQuota))
 	scheme := "http"
 	if tlsConfig != nil {
 		scheme = "https"

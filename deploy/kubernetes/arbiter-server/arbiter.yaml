@@ -66,4 +66,5 @@ spec:
     - metadata: {name: data}
       spec:
         accessModes: [ReadWriteOnce]
+        # Enough for the records, and for 900 MB of backups. Enlarge the claim for more.
         resources: {requests: {storage: 1Gi}}
