@@ -46,13 +46,15 @@ func variable(c *cli.Command, flag string) string {
 
 func envName(flag string) string { return setting.Variable(flag) }
 
+func storeVariables() []string { return append(stores.Variables(), stores.BackupVariables()...) }
+
 // unquoteVariables removes blanks and quotes from the TWOK_ variables in the environment, for those
 // that are no setting: the stores read theirs directly.
 func unquoteVariables() error {
 	for _, v := range os.Environ() {
 		name, raw, _ := strings.Cut(v, "=")
 		value := setting.Unquote(raw) // also the CR of a file from Windows that a shell has read
-		if slices.Contains(stores.Variables(), name) && strings.HasSuffix(name, "_FILE") {
+		if slices.Contains(storeVariables(), name) && strings.HasSuffix(name, "_FILE") {
 			if err := setting.RefusePEM(name, value); err != nil {
 				return ui.WithCode(err, ui.ExitUsage)
 			}
@@ -83,14 +85,14 @@ func unknownVariables(a *cli.App, c *cli.Command, environ []string,
 		}
 		return names
 	}
-	known := stores.Variables()
+	known := storeVariables()
 	for _, flag := range formerServeFlags {
 		known = append(known, envName(flag))
 	}
 	eachCommand(a.Commands, nil, func(_ []string, c *cli.Command) {
 		known = append(known, variables(c)...)
 	})
-	candidates := append(variables(c), stores.Variables()...)
+	candidates := append(variables(c), storeVariables()...)
 	for _, v := range slices.Sorted(slices.Values(environ)) {
 		name, _, _ := strings.Cut(v, "=")
 		if !strings.HasPrefix(strings.ToUpper(name), envName("")) || slices.Contains(known, name) ||
