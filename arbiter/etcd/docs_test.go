@@ -29,13 +29,21 @@ func TestDocumentedRole(t *testing.T) {
 	}
 	node := start(t, "3.7", 1)[0]
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", block)
-	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(ctl)+":"+os.Getenv("PATH"), "ETCDCTL_ENDPOINTS="+node.ClientURL, "PASSWORD=secret")
+	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(ctl)+":"+os.Getenv("PATH"),
+		"ETCDCTL_ENDPOINTS="+node.ClientURL)
+	cmd.Dir = t.TempDir()
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v: %s", block, err, out)
 	}
+	written, err := os.ReadFile(filepath.Join(cmd.Dir, "password"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	password := strings.TrimSpace(string(written))
 	enableAuth(t, node)
 	at := func(key string) *Register {
-		return open(t, Config{Endpoints: endpoints(node), Key: key, Login: loginAs("twok-one", "secret")})
+		login := loginAs("twok-one", password)
+		return open(t, Config{Endpoints: endpoints(node), Key: key, Login: login})
 	}
 	for key, want := range map[string]error{
 		"pairs/one/record": nil, "pairs/one/record.probe.8e9e05c52164694d": nil,

@@ -47,7 +47,7 @@ ready endpoint is never withdrawn. The slice is left in place when the command e
 
 Zones take effect once every API server runs with --endpoint-reconciler-type=none. Set that flag
 only after all publishers are running, or the Service will have no endpoints. See
-docs/tasks/enable-endpoints.md for the steps and how to revert them.
+docs/endpoints.md for the steps and how to revert them.
 
 With --mode observe, it prints the objects that it would write. With --check, it runs its checks
 once, prints any problems, and exits. With --remove, it deletes the slices of all nodes, provided

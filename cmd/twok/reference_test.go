@@ -1,9 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -34,23 +37,48 @@ func TestReference(t *testing.T) {
 }
 
 // reference is the help of all commands in Markdown: an index, and a section for each command.
+// A flag that several commands share has its row under the first of them.
 func reference(a *cli.App) string {
 	var index, sections strings.Builder
 	fmt.Fprintf(&index, "\n## Commands\n\n%s\n\n| Command | Purpose |\n|---|---|\n", a.Description)
+	listed := flagRows{}
 	eachCommand(a.Commands, nil, func(words []string, c *cli.Command) {
 		name := commandName(words)
-		anchor := strings.ReplaceAll(name, " ", "-")
-		fmt.Fprintf(&index, "| [`%s`](#%s) | %s |\n", name, anchor, markdown(c.Usage))
-		help := strings.TrimSpace(name+" "+c.ArgsUsage) + "\n\n" + c.Usage + "\n\n" + c.Description
+		fmt.Fprintf(&index, "| %s | %s |\n", commandLink(name), markdown(c.Usage))
+		help := strings.TrimSpace(name+" "+c.ArgsUsage) + "\n\n" + cmp.Or(c.Description, c.Usage)
 		fmt.Fprintf(&sections, "\n### %s\n\n```text\n%s\n```\n", name, strings.TrimSpace(help))
-		if len(c.Flags) > 0 {
-			sections.WriteString("\n| Flag | Variable | Meaning |\n|---|---|---|\n")
-		}
-		for _, f := range c.Flags {
-			sections.WriteString(flagRow(f))
-		}
+		sections.WriteString(listed.add(name, c.Flags))
 	})
 	return index.String() + sections.String()
+}
+
+func commandLink(name string) string {
+	return fmt.Sprintf("[`%s`](#%s)", name, strings.ReplaceAll(name, " ", "-"))
+}
+
+// flagRows has the command under which each row of a flag is listed.
+type flagRows map[string]string
+
+// add returns a table of the command's new flags, and links to the commands that list its others.
+func (listed flagRows) add(command string, flags []cli.Flag) string {
+	var text strings.Builder
+	shared := map[string][]string{}
+	for _, f := range flags {
+		row := flagRow(f)
+		if first, ok := listed[row]; ok {
+			shared[first] = append(shared[first], "`--"+f.Names()[0]+"`")
+			continue
+		}
+		listed[row] = command
+		if text.Len() == 0 {
+			text.WriteString("\n| Flag | Variable | Meaning |\n|---|---|---|\n")
+		}
+		text.WriteString(row)
+	}
+	for _, first := range slices.Sorted(maps.Keys(shared)) {
+		fmt.Fprintf(&text, "\nAs for %s: %s.\n", commandLink(first), strings.Join(shared[first], ", "))
+	}
+	return text.String()
 }
 
 // variablesInHelp is how cli ends the help of a flag that has variables.

@@ -54,7 +54,7 @@ func (r *round) mayDetachAndReport(defaultSlice slice) bool {
 		return slices.ContainsFunc(r.published, func(s slice) bool { return s.address() == address })
 	})
 	const flag = "set --endpoint-reconciler-type=none on each apiserver, " +
-		"as described in docs/tasks/enable-endpoints.md"
+		"as described in docs/endpoints.md#turn-it-on"
 	switch {
 	case len(missing) > 0:
 		r.addProblem(Unpublished, "start a publisher there, with that --address; if the server is "+

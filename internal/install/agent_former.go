@@ -59,7 +59,7 @@ func (in *installation) acceptFormerArbiter() error {
 		in.keepFormerFiles(installed)
 	case !hasToken && url != in.service.value(installed, "former-arbiter"):
 		fmt.Fprintln(in.options.Log, "warning: --former-arbiter is not the installed arbiter, so "+
-			"provide the credentials that it needs: docs/settings.md#the-former-arbiter")
+			"provide the credentials that it needs: docs/tasks/move-store.md#the-former-arbiter")
 	}
 	return nil
 }

@@ -24,7 +24,7 @@ import (
 	"twok/internal/ui"
 )
 
-// joinTokenPrefix begins each join token. Its digit is the format, which docs/formats.md describes.
+// joinTokenPrefix begins each join token. Its digit is the format: docs/design/formats.md.
 const joinTokenPrefix = "twok-join-1."
 
 var joinTokenShape = regexp.MustCompile(regexp.QuoteMeta(joinTokenPrefix) + `[\w-]{20}`)

@@ -401,7 +401,7 @@ func (in *installer) planNoPublisher() {
 	if in.State.Endpoints == facts.EndpointsOff {
 		if in.Publisher.IsPresent() {
 			in.say("The publisher was set up manually and is kept: " +
-				"docs/tasks/enable-endpoints.md explains how to remove it.")
+				"docs/endpoints.md#turn-it-off explains how to remove it.")
 		}
 		return
 	}
@@ -446,7 +446,7 @@ func (in *installer) publisherConfig() (cfg endpoints.Config, err error) {
 
 func (in *installer) checkPublisher(ctx context.Context, cfg endpoints.Config) error {
 	if _, err := change.EditedManifest(in.Node, true); err != nil {
-		return ui.Hint(err, "omit --endpoints, or follow docs/tasks/enable-endpoints.md manually")
+		return ui.Hint(err, "omit --endpoints, or follow docs/endpoints.md#turn-it-on manually")
 	}
 	lacking := in.Cluster.Names(func(n facts.ClusterNode) bool { return n.Zone == "" })
 	if len(lacking) > 0 && in.State.Endpoints == facts.EndpointsOff {

@@ -437,7 +437,8 @@ func (r *remover) planState() {
 func (r *remover) sayWhatStays() {
 	for _, svc := range []install.Service{install.Proxy(), install.Agent(), install.Leader()} {
 		if r.Node.InPod[svc.Name] {
-			r.say("The %s stays in its static pod: docs/static-pod.md explains how to remove it.", svc.Name)
+			r.say("The %s stays in its static pod: docs/pods.md#a-static-pod explains how to remove it.",
+				svc.Name)
 		}
 	}
 	if r.Node.Name == "" {
@@ -448,7 +449,7 @@ func (r *remover) sayWhatStays() {
 			facts.ReconcilerFlag, r.Node.APIServer.Path)
 	}
 	if r.Publisher.InPod {
-		r.say("The DaemonSet twok-endpoints stays. To remove it, see docs/tasks/enable-endpoints.md.")
+		r.say("The DaemonSet twok-endpoints stays. To remove it, see docs/endpoints.md#turn-it-off.")
 	}
 	if r.State.Owns(install.Agent()) && r.Node.Etcd != nil {
 		r.say("The following remain and are harmless: twok's keys in etcd and in the arbiter, "+

@@ -11,7 +11,7 @@ import (
 	"twok/internal/nodeloss/placement"
 )
 
-// The annotations of a Node. docs/formats.md describes them. One that cannot be read counts as
+// The annotations of a Node are in docs/design/formats.md. One that cannot be read counts as
 // absent.
 const (
 	heartbeatAnnotation  = "twok/heartbeat"

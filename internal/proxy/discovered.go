@@ -41,7 +41,7 @@ func mergeDiscovered(known, listed []upstream, now time.Time) []upstream {
 	return all[:min(len(all), maxDiscovered)]
 }
 
-// stateFile has the discovered upstreams of one proxy. docs/formats.md describes it.
+// stateFile has the discovered upstreams of one proxy. docs/design/formats.md describes it.
 type stateFile struct {
 	Servers []storedUpstream `json:"servers"`
 }

@@ -97,7 +97,7 @@ func (ev *evaluation) evaluateUnclaimed() {
 	case len(out) == 1 && out[0].says(failover.StartWaits):
 		ev.setState(Unclear,
 			"%s does not accept writes: its etcd starts when the record allows it.", out[0])
-		ev.setOutlook("If the arbiter will not be back soon, see docs/tasks/start-waits.md.")
+		ev.setOutlook("If the arbiter will not be back soon, see docs/tasks/no-writes.md.")
 	case len(out) == 1 && (ev.rec == nil || len(ev.Members) > 2): // the rest may have taken over
 		others := ev.filter(func(m Member) bool { return m.ID != out[0].ID })
 		ev.setState(Unclear,

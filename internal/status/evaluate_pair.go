@@ -39,7 +39,7 @@ func (ev *evaluation) evaluateTogether(leader string) {
 	switch {
 	case ev.hasThirdVoter(leader):
 		ev.setOutlook("etcd has more than two voters, so a majority of them keeps accepting writes in " +
-			"a partition. The agents do not take over: docs/tasks/third-member.md.")
+			"a partition. The agents do not take over: docs/leader.md#from-two-members-to-three.")
 		return
 	case suspended != failover.None: // the agents may not know it yet
 		ev.setOutlook("The pair is %s. Until that ends, writes stop if the link or a site is lost.",

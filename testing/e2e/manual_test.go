@@ -34,7 +34,7 @@ func newReader(p *pair, pages ...string) *reader {
 		p.Must(err)
 		for _, m := range regexp.MustCompile("(?ms)^ *```sh\n(.*?)^ *```$").FindAllSubmatch(text, -1) {
 			// testing/kubernetes/kubeadm and testing/e2e/machines run the blocks that need a machine.
-			if !regexp.MustCompile(`kubectl|journalctl|twok service`).Match(m[1]) {
+			if !regexp.MustCompile(`kubectl|journalctl|twok (service|kubeadm)`).Match(m[1]) {
 				r.blocks = append(r.blocks, string(m[1]))
 			}
 		}
@@ -113,7 +113,7 @@ func (r *reader) armed() {
 func TestOperationsAsPrinted(t *testing.T) {
 	long(t)
 	p := prepare(t, "3.7", external, func(c *lab.Config) { c.AgentFlags = append(c.AgentFlags, "--record-interval", "1s") })
-	r := newReader(p, "status.md", "backup.md", "tasks/drain.md", "tasks/pause.md",
+	r := newReader(p, "operations.md", "backup.md", "tasks/reboot.md",
 		"tasks/move-store.md", "tasks/force-claim.md", "tasks/lost-writes.md", "tasks/restore.md")
 	p.Must(p.Start(p.WaitContext()))
 	r.armed()

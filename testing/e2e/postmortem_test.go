@@ -17,7 +17,7 @@ import (
 	"twok/walsurgery"
 )
 
-// postMortem is one file, as docs/formats.md has it.
+// postMortem is one file, as docs/design/formats.md has it.
 type postMortem struct {
 	path string
 

@@ -47,7 +47,7 @@ func TestExposedLogIsNotProtected(t *testing.T) {
 	long(t)
 	p := upgradedAfterDrain(t)
 	p.reason("b", "vote-unsure")
-	p.statusSays("a", 1, "raft-voters.md")
+	p.statusSays("a", 1, "operations.md#rafts-voters")
 	p.restartEtcd("a") // the remedy
 	p.WaitForWhole()
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // TestKubernetesControlPlane: kubeadm itself makes the certificates of two nodes and their static
-// pods of etcd, one with the shipped patches, and one to which the commands of docs/static-pod.md
+// pods of etcd, one with the shipped patches, and one to which the commands of docs/pods.md
 // add them. These pods fail over, and no liveness probe fails meanwhile.
 func TestKubernetesControlPlane(t *testing.T) {
 	lab.WantKubernetes(t)
@@ -86,7 +86,7 @@ certificatesDir: %s
 			there := strings.NewReplacer("/etc/kubernetes/manifests/", dir+"/", "/etc/kubernetes/", dir+"/",
 				"/etc/twok/patches/", patches+"/", "/etc/twok/", dir+"/")
 			env := append(os.Environ(), "HOME="+dir, "KUBECONFIG=")
-			block := lab.ManualCommands(t, "static-pod.md", "kubectl patch --local")
+			block := lab.ManualCommands(t, "pods.md", "kubectl patch --local")
 			shell(t, kubectl, dir, env, there.Replace(block))
 		}
 		made, err := os.ReadFile(manifest)

@@ -51,7 +51,7 @@ controlPlane:
   volumes: []
   volumeMounts: []
 
-# twok endpoints. Follow docs/tasks/enable-endpoints.md, whose order matters.
+# twok endpoints. Follow docs/endpoints.md#turn-it-on, whose order matters.
 endpoints:
   enabled: false
   mode: observe

@@ -1,5 +1,5 @@
 # NOT RUN ON TALOS. `twok leader` for the etcd of three or five Talos nodes: a patch for the machine
-# configuration of each. Set the image. docs/leader.md#kubernetes, docs/talos.md
+# configuration of each. Set the image. docs/leader.md#kubernetes, docs/watcher.md#talos
 machine:
   pods:
     - apiVersion: v1

@@ -1,6 +1,6 @@
 # NOT RUN ON TALOS. twok for the etcd of a control plane of two Talos nodes: a patch for the machine
 # configuration of both. Talos runs etcd, and the agent takes its URLs and certificates from that
-# process. Set the image, the arbiter and its CA. docs/talos.md
+# process. Set the image, the arbiter and its CA. docs/watcher.md#talos
 #
 # The arbiter must not depend on this cluster. It knows the agents by a certificate of etcd's CA, so
 # the pod holds no secret:

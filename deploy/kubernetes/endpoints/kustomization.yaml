@@ -1,4 +1,4 @@
-# `twok endpoints` on each control-plane node. docs/tasks/enable-endpoints.md has the steps, whose order matters.
+# `twok endpoints` on each control-plane node. docs/endpoints.md has the steps, whose order matters.
 # Your own kustomization says where your nodes find the image:
 #
 #   images:

@@ -1,7 +1,7 @@
 # NOT RUN ON TALOS, and not validated by talosctl. The patch talos.yaml, for a machine configuration
 # that was generated for Talos 1.14 or later. It is for each node, and a control-plane node needs
 # talos-1.14-control-plane.yaml in the same command. Set the image and the servers. Try it on a
-# worker first. docs/talos.md
+# worker first. docs/watcher.md#talos
 #
 # Kubelets use the cluster's endpoint when KubePrism is off, so the proxy takes the place of both.
 # Tokens stay valid, because KubeServiceAccountConfig keeps their issuer.

@@ -1,7 +1,7 @@
 # NOT RUN ON TALOS; only the pod is tested, under another kubelet. A patch for the machine
 # configuration of each node, if that was generated for Talos 1.13 or older. One that has the
 # document KubeClusterConfig needs talos-1.14.yaml. Set the image, the servers, and the former
-# endpoint in three places. Try it on a worker first. docs/talos.md
+# endpoint in three places. Try it on a worker first. docs/watcher.md#talos
 #
 # Kubelets use the cluster's endpoint when KubePrism is off, so the proxy takes the place of both.
 cluster:

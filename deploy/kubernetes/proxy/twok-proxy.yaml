@@ -1,5 +1,5 @@
 # A static pod for each node of a kubeadm cluster: set the image and the servers, and copy it to
-# /etc/kubernetes/manifests. docs/tasks/proxy-kubernetes.md has the steps.
+# /etc/kubernetes/manifests. docs/proxy.md#in-front-of-api-servers has the steps.
 apiVersion: v1
 kind: Pod
 metadata:

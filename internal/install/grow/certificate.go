@@ -14,7 +14,7 @@ import (
 
 // This file is `twok pair certificate`.
 
-const certificatesPage = "docs/tasks/certificates.md"
+const certificatesPage = "docs/security.md#certificates-that-twok-has-issued"
 
 var errNotIssued = ui.Hint(errors.New(string(paircert.Installed)+" has no CA for that"),
 	"run this on a member whose certificates `twok pair init` has issued, or use your own CA")

@@ -27,7 +27,7 @@ import (
 )
 
 // An invitation lets a new machine reach etcd for an hour, and ask the first member's agent for the
-// pair's secrets. docs/formats.md describes its text.
+// pair's secrets. docs/design/formats.md describes its text.
 const (
 	invitationPrefix = "twok-invitation-1."
 	invitationTTL    = time.Hour

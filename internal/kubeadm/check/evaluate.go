@@ -231,7 +231,7 @@ func evaluateOwnEtcd(f *facts.Facts) check.Result {
 	case wanted == facts.LeaderGuard && present == facts.AgentGuard && f.Agent.InPod:
 		return failed(fmt.Sprintf("etcd has %d voters but still runs the agent, which is only for a pair",
 			f.Voters),
-			"remove the patches from etcd.yaml as described in docs/static-pod.md, then run "+
+			"remove the patches from etcd.yaml (docs/pods.md#a-static-pod), then run "+
 				facts.InstallCommand)
 	case wanted == facts.LeaderGuard && present != facts.LeaderGuard:
 		return failed(fmt.Sprintf("etcd has %d voters, which need twok leader", f.Voters),

@@ -113,7 +113,7 @@ func evaluatePublishers(f *facts.Facts) check.Result {
 	})
 	if len(orphaned) > 0 {
 		return failed("no ready pod of twok endpoints keeps the slice of "+facts.ListNames(orphaned),
-			"set the chart's endpoints.enabled, or follow docs/tasks/enable-endpoints.md#turn-it-off")
+			"set the chart's endpoints.enabled, or follow docs/endpoints.md#turn-it-off")
 	}
 	return passed("no EndpointSlice of an apiserver lacks its publisher")
 }

@@ -39,7 +39,7 @@ const (
 // IsUp says whether a Node is ready, and not lost. Its condition shows a loss only a minute later.
 func IsUp(n *corev1.Node) bool { return kube.IsNodeReady(n) && !nodeloss.StateOf(n).Lost }
 
-// Report is what a node's watcher says in its Node. docs/formats.md describes it.
+// Report is what a node's watcher says in its Node. docs/design/formats.md describes it.
 type Report struct {
 	// MachineID makes the report void if another machine takes the node's name.
 	MachineID string         `json:"machine_id"`

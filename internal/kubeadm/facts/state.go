@@ -20,7 +20,7 @@ const (
 )
 
 // State is what Install has changed on this node, so that Remove takes back that and no more.
-// docs/formats.md describes the file.
+// docs/design/formats.md describes the file.
 type State struct {
 	Format int `json:"format"`
 	// Services are those that had no unit before.

@@ -124,7 +124,7 @@ var (
 		"completed takeovers by this member: `live`, or with a `restart` of etcd")
 	fallbacks = counter("twok_takeover_fallbacks_total", "reason",
 		"takeovers that restarted etcd despite `--takeover live`, by [the "+
-			"reason](tasks/live-takeover.md#what-can-go-wrong)")
+			"reason](tasks/claim-after.md#the-live-takeover)")
 	rejoins = counter("twok_returns_total", "",
 		"how often this member became a voter again after the other member had taken over")
 	givenUp  = counter("twok_notifications_given_up_total", "", notify.GivenUpHelp)

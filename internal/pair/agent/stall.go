@@ -172,7 +172,7 @@ func (f *statusFacts) stuckRemedy(v verdict) string {
 	if advice != "" && !strings.HasPrefix(advice, "wait") {
 		parts = append(parts, advice)
 	}
-	return strings.Join(append(parts, "see docs/tasks/stuck.md"), "; ")
+	return strings.Join(append(parts, "see docs/operations.md#a-member-is-stuck"), "; ")
 }
 
 // watchStall looks at etcd's files and log while the member has no leader or is a learner.

@@ -244,7 +244,7 @@ var reasonText = [numReasons]text{
 		"docs/tasks/force-claim.md"},
 	VoteUnsure: {"vote-unsure", "twok cannot confirm that the other member needs this one for each " +
 		"write: run its agent in enforce mode, at this release and with the same arbiter, and check " +
-		"twok status there; see docs/tasks/raft-voters.md"},
+		"twok status there; see docs/operations.md#rafts-voters"},
 	VotersDiffer: {"voters-differ", "the voters in this etcd's Raft configuration differ from its " +
 		"member list: the agent repairs that and restarts etcd, unless the pair is paused, a check " +
 		"bars this member, or etcd's binary or settings have changed since it started"},
@@ -266,10 +266,10 @@ var reasonText = [numReasons]text{
 	DataUnchecked: {"data-unchecked",
 		"wait: the agent is checking this member's data, as it would for a claim"},
 	NotKeepingUp: {"not-keeping-up", "this member has blocked writes before, so it stays a learner " +
-		"until it can keep up or its hold-down ends: docs/tasks/slow-member.md"},
+		"until it can keep up or its hold-down ends: docs/operations.md#a-member-is-slow"},
 	SnapshotDue: {"snapshot-due", "wait: etcd 3.6 could save outdated voters when it replays this " +
 		"log, so the agent makes etcd take a snapshot first; if this persists, restart etcd while its " +
-		"agent runs in enforce mode: docs/tasks/raft-voters.md"},
+		"agent runs in enforce mode: docs/operations.md#rafts-voters"},
 	SplitBrain: {"split-brain", "the other member leads alone too, by a newer record or claim, so " +
 		"this etcd stays stopped: it rejoins when both agents use the arbiter by which the other " +
 		"member leads, which is the newer one after a move; to keep this member's data instead, see " +
@@ -282,7 +282,7 @@ var reasonText = [numReasons]text{
 		"the write will be retried"},
 	DiskFailing: {"disk-failing", "the disk of the data directory has failed or hangs: see dmesg; " +
 		"repair its file system and mount it again, or give this member an empty disk: " +
-		"docs/tasks/failing-disk.md"},
+		"docs/tasks/replace-machine.md#repair-a-disk"},
 	EtcdNotStarted: {"etcd-not-started", "start etcd, and configure it to restart whenever it exits"},
 	AgentStuck: {"agent-stuck", "the agent is blocked on the data directory's file system or on the " +
 		"process that reads its log: check both, then restart the agent"},

@@ -20,7 +20,7 @@ import (
 	"twok/internal/textfile"
 )
 
-// Key has the latest message. docs/formats.md describes it.
+// Key has the latest message. docs/design/formats.md describes it.
 const Key = "/twok/invitation"
 
 // Interval is how often each side looks for the other's message.

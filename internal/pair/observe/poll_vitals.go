@@ -76,7 +76,8 @@ func (s Slow) Warning(name string) check.Result {
 		cure = "check whether the other member's status reports a cause, and otherwise repair the link"
 	}
 	return check.Result{Name: "slow-member", State: check.Warning, Detail: s.Detail,
-		Remedy: "each write waits for both members: " + cure + "; docs/tasks/slow-member.md"}
+		Remedy: "each write waits for both members: " + cure +
+			"; docs/operations.md#a-member-is-slow"}
 }
 
 // sickness is what follows from the vital signs.

@@ -1,5 +1,5 @@
 // Package postmortem writes one JSON file beside the data after each claim and each rejoin. The
-// files are for people; docs/formats.md has their fields.
+// files are for people; docs/design/formats.md has their fields.
 //
 // # Invariants
 //

@@ -20,7 +20,7 @@ import (
 )
 
 // Dir is the directory in the data directory that gets one small JSON file for each claim and each
-// rejoin: docs/formats.md. twok reads none of them and deletes none of them.
+// rejoin: docs/design/formats.md. twok reads none of them and deletes none of them.
 const Dir = "twok-postmortem"
 
 // The kinds of a post-mortem.

@@ -40,7 +40,7 @@ func noted(p *Recorder) {
 	p.OnRejoin(nil, failover.Action{ID: 0xc, Cluster: 7}, false, failover.DataUnreadable, "kept")
 }
 
-// Every field that a post-mortem has is in docs/formats.md, and the other way round.
+// Every field that a post-mortem has is in docs/design/formats.md, and the other way round.
 func TestPostMortemIsDocumented(t *testing.T) {
 	p := &Recorder{DataDir: t.TempDir(), Logger: zap.NewNop()}
 	noted(p)
@@ -74,7 +74,7 @@ func TestPostMortemIsDocumented(t *testing.T) {
 		walk("", v)
 	}
 	slices.Sort(have)
-	doc, err := os.ReadFile("../../../docs/formats.md")
+	doc, err := os.ReadFile("../../../docs/design/formats.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,18 +90,18 @@ func TestPostMortemIsDocumented(t *testing.T) {
 	if have = slices.Compact(have); !slices.Equal(have, want) {
 		for _, f := range have {
 			if !slices.Contains(want, f) {
-				t.Errorf("docs/formats.md lacks %s", f)
+				t.Errorf("docs/design/formats.md lacks %s", f)
 			}
 		}
 		for _, f := range want {
 			if !slices.Contains(have, f) {
-				t.Errorf("docs/formats.md has %s, which no post-mortem has", f)
+				t.Errorf("docs/design/formats.md has %s, which no post-mortem has", f)
 			}
 		}
 	}
 	for _, kind := range []string{KindClaim, KindForcedClaim, KindRejoinLog, KindRejoinEmpty} {
 		if !strings.Contains(string(doc), "`"+kind+"`") {
-			t.Errorf("docs/formats.md lacks the kind %s", kind)
+			t.Errorf("docs/design/formats.md lacks the kind %s", kind)
 		}
 	}
 }

@@ -93,7 +93,7 @@ func checkSnapshots(f *Facts) check.Result {
 	switch v := f.Voters; {
 	case v.Check == failover.RaftBeyondRepair:
 		return warn("the agent cannot repair that, and the other member will not take over: "+
-			"docs/tasks/raft-voters.md",
+			"docs/operations.md#rafts-voters",
 			"this member has outdated voters: %s", v.Detail)
 	case v.Check == failover.RaftExposed:
 		return warn(failover.SnapshotDue.Remedy(), "%s", v.Detail)

@@ -137,7 +137,8 @@ func checkNextStart(f *Facts) check.Result {
 	case n.Err != nil:
 		return refuse("", "%v", n.Err)
 	case f.Voters.Unstartable && f.Etcd.Err == nil: // without a leader, a rejoin is the cure
-		return refuse("give this member an empty data directory: docs/tasks/failing-disk.md",
+		return refuse(
+			"give this member an empty data directory: docs/tasks/replace-machine.md#repair-a-disk",
 			"etcd would not start again: member/snap lacks the snapshot at which the WAL begins")
 	case n.Unread != nil && f.Process.FlagsErr == nil:
 		return refuse("let the agent's user read that file, or install the agent with --run-as root; "+

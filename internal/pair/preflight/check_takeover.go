@@ -35,7 +35,8 @@ func checkTakeover(f *Facts) check.Result {
 	case f.Running: // the default is no fault, so a running agent does not warn of it for ever
 		return ok("restart; --takeover live would work, and is faster here: %s", slow)
 	}
-	return warn("set --takeover live, which works here; docs/tasks/live-takeover.md explains what "+
+	return warn("set --takeover live, which works here; "+
+		"docs/tasks/claim-after.md#the-live-takeover explains what "+
 		"it depends on", "a takeover restarts etcd, which is slow here: %s", slow)
 }
 

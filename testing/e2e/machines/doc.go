@@ -10,7 +10,7 @@
 //
 // # install_*_test.go
 //
-// TestPackage installs the package by the commands of README.md, fails over, and removes it.
+// TestPackage installs the package by the manual's commands, fails over, and removes it.
 // TestRoutine is a table of what administrators do to a pair, in both modes. TestRemedies repairs
 // each combination of lost parts only by what twok prints.
 //

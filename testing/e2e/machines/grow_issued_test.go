@@ -42,7 +42,7 @@ func (w *world) accept(m *lab.Machine, join joinCommand, flags string, code int,
 // useIssued gives the test's clients a certificate as the manual does.
 func (w *world) useIssued(m *lab.Machine) {
 	dir := w.TempDir()
-	m.Run("rm -rf my-app; " + lab.ManualCommands(w, "tasks/certificates.md", "--client my-app"))
+	m.Run("rm -rf my-app; " + lab.ManualCommands(w, "security.md", "--client my-app"))
 	for _, name := range []string{"ca.crt", "client.crt", "client.key"} {
 		w.must(os.WriteFile(filepath.Join(dir, name), []byte(m.Run("cat my-app/"+name)), 0o600))
 	}

@@ -67,7 +67,7 @@ func TestGrowFromNothing(t *testing.T) {
 	w.failOver(w.b, w.a)
 }
 
-// README's first path as printed: from a package's etcd to docs/tasks/rehearse.md.
+// README's path as printed: from a package's etcd to the rehearsal of a failover.
 func TestGrowReadme(t *testing.T) {
 	if !alone(t, etcdTools) {
 		return

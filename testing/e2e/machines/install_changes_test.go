@@ -7,7 +7,7 @@ import (
 	"twok/testing/lab"
 )
 
-// These rows of the routine run the blocks of docs/tasks as they are printed.
+// These rows of the routine run the manual's blocks as they are printed.
 
 func (p *pair) printed(task, text string) string {
 	return lab.ManualCommands(p, "tasks/"+task+".md", text)
@@ -35,18 +35,18 @@ func (p *pair) newMachine() {
 
 func (p *pair) newCredentials() {
 	old := strings.TrimSpace(p.third.Run("cat /etc/twok-arbiter/token"))
-	p.third.Says(p.printed("new-token", "/dev/urandom"), 0)
+	p.third.Says(lab.ManualCommands(p, "security.md", "/dev/urandom"), 0)
 	for _, m := range p.members() {
-		m.Says(p.pasting(p.printed("new-token", "agent --join")), 0, "runs: armed")
+		m.Says(p.pasting(lab.ManualCommands(p, "security.md", "agent --join")), 0, "runs: armed")
 	}
-	p.third.Says(p.printed("new-token", "rm /etc/twok-arbiter/token.new"), 0)
+	p.third.Says(lab.ManualCommands(p, "security.md", "rm /etc/twok-arbiter/token.new"), 0)
 	lab.Until(p.TB, "the old token is refused", func() bool {
 		_, code := p.a.Try("curl -sfk -H 'Authorization: Bearer " + old + "' https://arbiter.example:7379/my-pair")
 		return code == 22
 	})
 	const served = "echo | openssl s_client -connect 127.0.0.1:7379 2>/dev/null | openssl x509 -noout -serial"
 	before := p.third.Run(served)
-	p.third.Says(p.printed("certificates", "rm /etc/twok-arbiter/cert.pem"), 0)
+	p.third.Says(lab.ManualCommands(p, "security.md", "rm /etc/twok-arbiter/cert.pem"), 0)
 	lab.Until(p.TB, "the new certificate is served", func() bool { return p.third.Run(served) != before })
 	p.isProtected()
 	p.failOver(p.a, p.b)
@@ -68,8 +68,9 @@ func (p *pair) newArbiter() {
 
 func (p *pair) thirdMember() {
 	c := member{Machine: p.third, unit: "etcd.service", user: "etcd", dataDir: "/var/lib/etcd/c"}
+	printed := func(text string) string { return lab.ManualCommands(p, "leader.md", text) }
 	ctl := func(text, placeholder, value string) string {
-		return strings.NewReplacer("etcdctl", "ctl", placeholder, value, "\n", "").Replace(p.printed("third-member", text))
+		return strings.NewReplacer("etcdctl", "ctl", placeholder, value, "\n", "").Replace(printed(text))
 	}
 	id := strings.Fields(p.a.Eventually(ctl("member add", "https://third.example:2380", p.url(c, "2380"))))[1]
 	c.command = "/usr/bin/etcd --name third --initial-cluster-state existing --data-dir " + c.dataDir
@@ -86,16 +87,16 @@ func (p *pair) thirdMember() {
 	})
 	p.a.Eventually("ctl endpoint health --cluster")
 	for _, m := range append(p.members(), c) {
-		m.Says(p.printed("third-member", "install leader"), 0, "twok-leader.service runs: ready")
+		m.Says(printed("remove agent"), 0, "twok-leader.service runs: ready")
 	}
 	p.written()
 	lab.Until(p.TB, "the third member is removed", func() bool {
 		_, code := p.a.Try(ctl("member remove", "ID", id) + " || ! ctl member list | grep " + id)
 		return code == 0
 	})
-	p.third.Run(p.printed("third-member", "remove leader --purge") + "rm -r " + c.dataDir)
+	p.third.Run(printed("remove leader --purge") + "rm -r " + c.dataDir)
 	for _, m := range p.members() {
-		m.Says(p.printed("third-member", "remove leader\n"), 0, "twok-agent.service runs")
+		m.Says(printed("remove leader\n"), 0, "twok-agent.service runs")
 	}
 	p.failOver(p.a, p.b)
 }

@@ -3,7 +3,6 @@ package machines
 import (
 	"encoding/base64"
 	"fmt"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -46,14 +45,15 @@ func TestPackage(t *testing.T) {
 	w.removeAll()
 }
 
-// readmeSteps returns README's two blocks. Each is the block, its apt command, and the rest.
+// readmeSteps returns README's block for the arbiter, and that of docs/install.md for the members.
+// Each is the block, its apt command, and the rest.
 func (w *installation) readmeSteps() (atThird, atMembers []string) {
-	blocks := regexp.MustCompile("(?ms)^```sh\n(apt install .*?)\n(.*?)^```$").
-		FindAllStringSubmatch(string(w.read("../../../README.md")), -1)
-	if len(blocks) != 2 {
-		w.Fatalf("README.md has %d blocks that install the package; this test knows two", len(blocks))
+	split := func(block string) []string {
+		apt, rest, _ := strings.Cut(block, "\n")
+		return []string{block, apt, rest}
 	}
-	return blocks[0], blocks[1]
+	return split(lab.ManualCommands(w, "../README.md", "apt install")),
+		split(lab.ManualCommands(w, "install.md", "apt install"))
 }
 
 func (w *installation) installPackage(atThird, atMembers string) {
@@ -74,7 +74,7 @@ func (w *installation) installArbiter(command, atMembers string) {
 	out := w.third.Says("umask 077; "+command, 0, "twok-arbiter.service runs")
 	for line := range strings.Lines(atMembers) {
 		if !strings.Contains(out, strings.TrimSpace(line)) {
-			w.Errorf("README.md has a command that the arbiter does not print: %s", line)
+			w.Errorf("the manual has a command that the arbiter does not print: %s", line)
 		}
 	}
 	w.third.Says("cd /etc/twok-arbiter; stat -c '%n %a %U' *", 0, "token 600 twok-arbiter",

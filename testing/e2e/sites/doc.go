@@ -20,7 +20,7 @@
 // `twok endpoints`, with a real kube-proxy and a client for each zone. The sites a, b and c are
 // control-plane nodes, and c is the witness. The sites wa, wb and wc are workers in the same three
 // zones. No kubelet runs, so the tests start what the shipped DaemonSet and the static pod manifests
-// say. The commands are those of docs/tasks/enable-endpoints.md. With -stock, the faults are first
+// say. The commands are those of docs/endpoints.md. With -stock, the faults are first
 // measured on stock Kubernetes.
 //
 // # links_*_test.go

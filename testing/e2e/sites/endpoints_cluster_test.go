@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -165,18 +164,7 @@ func (s *testCluster) shell(commands string) string {
 // docCommands is the one block of commands on the page that has this text.
 func (s *testCluster) docCommands(text string) string {
 	s.t.Helper()
-	page, err := os.ReadFile("../../../docs/tasks/enable-endpoints.md")
-	s.Must(err)
-	var found []string
-	for _, m := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(string(page), -1) {
-		if strings.Contains(m[1], text) {
-			found = append(found, m[1])
-		}
-	}
-	if len(found) != 1 {
-		s.t.Fatalf("the page has %d blocks with %q", len(found), text)
-	}
-	return found[0]
+	return lab.ManualCommands(s.t, "endpoints.md", text)
 }
 
 // get reads from the apiserver of a, which no fault hits.

@@ -269,7 +269,7 @@ func (c *cluster) virtualAddress() {
 	c.step("keepalived")
 	const address = "10.243.0.100"
 	commands := strings.NewReplacer("eth0", "overlay", "192.0.2.10", address).
-		Replace(lab.ManualCommands(c, "tasks/cluster-address.md", "vrrp_instance"))
+		Replace(lab.ManualCommands(c, "kubernetes.md", "vrrp_instance"))
 	has := "ip address show dev overlay | grep " + address
 	c.b.Run(commands)
 	c.b.Eventually(has)

@@ -138,12 +138,13 @@ func (c *cluster) followManifestsPage(m *lab.Machine) {
 		cp -r control-plane/settings /etc/twok
 		sed 's/--servers=.*/--servers=%s,%s/' proxy/twok-proxy.yaml >/etc/kubernetes/manifests/twok-proxy.yaml`,
 		c.address(c.a, "6443"), c.address(c.b, "6443")))
-	m.Run(strings.ReplaceAll(lab.ManualCommands(c, "static-pod.md", "etcd-with-twok.yaml"), "/control-plane", "/my-pair"))
+	m.Run(strings.ReplaceAll(lab.ManualCommands(c, "pods.md", "etcd-with-twok.yaml"),
+		"/control-plane", "/my-pair"))
 	m.Eventually("curl -s 127.0.0.1:7380/health | grep arbiter-misconfigured")
 	c.works(time.Now(), c.members...) // although the arbiter's files are missing
 	c.copyArbiterFiles(m, "ca.pem", "token")
 	m.Eventually("curl -s 127.0.0.1:7380/health | grep record-missing; curl -sf 127.0.0.1:7446/readyz")
-	m.Eventually(lab.ManualCommands(c, "static-pod.md", "--raw /readyz"))
+	m.Eventually(lab.ManualCommands(c, "pods.md", "--raw /readyz"))
 	m.Run("echo enforce >/etc/twok/settings/mode")
 	c.works(time.Now(), c.members...)
 }

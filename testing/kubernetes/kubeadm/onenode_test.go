@@ -18,8 +18,10 @@ func TestFromOneNode(t *testing.T) {
 	c.prepare()
 	c.b.Run("apt install ./twok_*.deb")
 	join := func() string {
-		return lastLine(c.a.Run(printed("upload-certs"))) +
-			" --apiserver-advertise-address " + c.net.Host("b")
+		c.a.Run(strings.ReplaceAll(printed("upload-certs"), "192.0.2.2", c.net.Host("b")))
+		c.a.Says("stat -c %a join.yaml", 0, "600")
+		c.b.Put("/root/join.yaml", []byte(c.a.Run("cat join.yaml && rm join.yaml")), 0o600)
+		return printed("kubeadm join --config")
 	}
 	c.b.Says(join(), 1, "stable controlPlaneEndpoint") // the control
 	c.a.Says("twok kubeadm install", 0, "cannot join without --control-plane-endpoint")

@@ -58,7 +58,7 @@ func newLikeTalos(t *testing.T) *cluster {
 	c.kubectl("taint node w idle:NoSchedule")
 
 	c.step("the patches")
-	c.third.Run("apt install ./twok_*.deb\n" + lab.ManualCommands(c, "talos.md", "--client-ca"))
+	c.third.Run("apt install ./twok_*.deb\n" + lab.ManualCommands(c, "watcher.md", "--client-ca"))
 	c.third.Put("/root/.kube/config",
 		[]byte(strings.Replace(c.a.Run("cat "+c.kubeconfig), "api.example", c.net.Host("b"), 1)), 0o600)
 	chart := "twok-" + release.Version + ".tgz"

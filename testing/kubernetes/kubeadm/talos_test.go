@@ -11,14 +11,15 @@ import (
 	"twok/testing/lab/audit"
 )
 
-// docs/talos.md on two control-plane nodes that are arranged as Talos arranges them, and an idle worker.
+// docs/watcher.md#talos on two control-plane nodes that are arranged as Talos arranges them, and an
+// idle worker.
 func TestLikeTalos(t *testing.T) {
 	c := newLikeTalos(t)
 	selected, err := regexp.Compile(*plays)
 	c.must(err)
 	c.third.Eventually("twok check | grep 'no watcher responds on a, b, w'")
 	c.step("helm install")
-	c.third.Run(strings.TrimSpace(lab.ManualCommands(c, "talos.md", "helm install")) +
+	c.third.Run(strings.TrimSpace(lab.ManualCommands(c, "watcher.md", "helm install")) +
 		" --wait --set image=" + twokImage + ",etcd.directory=" + talosSecrets)
 	c.third.Says("twok check", 1, "stay broken everywhere while a is lost")
 	c.applyTranslator("localhost", "7445")
@@ -78,7 +79,7 @@ func (c *cluster) passesCheck() {
 		c.third.Run(remedy)
 	}
 	c.third.Timeout = 6 * time.Minute
-	c.third.Run(lab.ManualCommands(c, "talos.md", "twok check --wait"))
+	c.third.Run(lab.ManualCommands(c, "watcher.md", "twok check --wait"))
 }
 
 // playLikeTalos keeps a away for 40 s. In that time only the watchers can bring its Deployment back.

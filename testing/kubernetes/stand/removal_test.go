@@ -13,18 +13,14 @@ import (
 	"twok/testing/lab"
 )
 
-// runManualBlock runs the block that has this text: that of docs/static-pod.md on a node, or for ""
-// that of docs/pods.md beside the API server.
+// runManualBlock runs the block of docs/pods.md that has this text: on a node, or for "" beside the
+// API server.
 func (p *pair) runManualBlock(site, text string, replace ...string) {
 	p.Helper()
 	ctx, cancel := context.WithTimeout(p.Context(), 5*time.Minute) // a ConfigMap takes its time
 	defer cancel()
 	replace = append(replace, "/etc/", filepath.Join(p.Dir, site, "etc")+"/")
-	page := "static-pod.md"
-	if site == "" {
-		page = "pods.md"
-	}
-	block := strings.NewReplacer(replace...).Replace(lab.ManualCommands(p, page, text))
+	block := strings.NewReplacer(replace...).Replace(lab.ManualCommands(p, "pods.md", text))
 	cmd := exec.CommandContext(ctx, "bash", "-c", block)
 	var out bytes.Buffer
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), p.Env...), &out, &out

@@ -1,8 +1,8 @@
 package docs
 
 import (
+	"cmp"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -13,7 +13,7 @@ const root = "../../.."
 
 // Each page and anchor that the program, an alert, a unit or a manifest names is there.
 func TestPagesNamedOutsideTheManual(t *testing.T) {
-	named := regexp.MustCompile(`\b(docs/[a-z/-]+\.md)(?:#([a-z0-9-]+))?`)
+	named := regexp.MustCompile(`\b(docs/[A-Za-z/-]+\.md)(?:#([a-z0-9-]+))?`)
 	n := 0
 	check := func(file string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || strings.HasSuffix(file, "_test.go") {
@@ -39,7 +39,8 @@ func TestPagesNamedOutsideTheManual(t *testing.T) {
 	}
 }
 
-// Each page and anchor that a released program, alert, unit or manifest names is still there.
+// Each page and anchor that the last release's program or alerts print is still there, apart from
+// the pages that the changelog lists as merged.
 func TestPagesNamedByReleases(t *testing.T) {
 	for name := range strings.FieldsSeq(read(t, "testdata/released.txt")) {
 		page, anchor, _ := strings.Cut(name, "#")
@@ -49,16 +50,92 @@ func TestPagesNamedByReleases(t *testing.T) {
 	}
 }
 
-// Each task is reached from the page that leads from a symptom to a task.
-func TestEveryTaskIsListed(t *testing.T) {
-	index := read(t, root+"/docs/operations.md")
-	tasks, err := fs.Glob(os.DirFS(root+"/docs"), "tasks/*.md")
-	if err != nil || len(tasks) == 0 {
-		t.Fatalf("no tasks: %v", err)
+// The program also names an anchor as a constant with its page, followed by "#anchor".
+func TestAnchorsOfConstants(t *testing.T) {
+	var (
+		constant = regexp.MustCompile(`(\w+) += "(docs/[a-z/-]+\.md)"`)
+		use      = regexp.MustCompile(`(?:(\w+)\.)?(\w+) ?\+\s*"#([a-z0-9-]+)`)
+	)
+	sources, pages := productSources(t), map[string]string{}
+	for file, source := range sources {
+		for _, m := range constant.FindAllStringSubmatch(source, -1) {
+			pages[filepath.Base(filepath.Dir(file))+"."+m[1]] = m[2]
+		}
 	}
-	for _, task := range tasks {
-		if !strings.Contains(index, "]("+task+")") {
-			t.Errorf("docs/operations.md does not lead to %s", task)
+	n := 0
+	for file, source := range sources {
+		for _, m := range use.FindAllStringSubmatch(source, -1) {
+			page, ok := pages[cmp.Or(m[1], filepath.Base(filepath.Dir(file)))+"."+m[2]]
+			if !ok {
+				continue
+			}
+			n++
+			if has, err := anchors(filepath.Join(root, page)); err != nil || has[m[3]] == 0 {
+				t.Errorf("%s names %s#%s, which is not there (%v)", file, page, m[3], err)
+			}
+		}
+	}
+	if n < 10 {
+		t.Errorf("only %d anchors were checked", n)
+	}
+}
+
+// productSources returns the text of each Go file of the program, by its path.
+func productSources(t *testing.T) map[string]string {
+	t.Helper()
+	sources := map[string]string{}
+	collect := func(file string, _ fs.DirEntry, err error) error {
+		if err == nil && strings.HasSuffix(file, ".go") && !strings.HasSuffix(file, "_test.go") {
+			sources[file] = read(t, file)
+		}
+		return err
+	}
+	for _, dir := range []string{"arbiter", "cmd", "internal"} {
+		if err := filepath.WalkDir(filepath.Join(root, dir), collect); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return sources
+}
+
+// The page for an outage quotes twok status, so that a reader finds the row by its words.
+func TestQuotesOfTheStatus(t *testing.T) {
+	var status strings.Builder
+	for file, source := range productSources(t) {
+		if filepath.Base(filepath.Dir(file)) == "status" {
+			status.WriteString(source)
+		}
+	}
+	page := read(t, root+"/docs/tasks/no-writes.md")
+	quotes := regexp.MustCompile(`"([^"\n]+)"`).FindAllStringSubmatch(page, -1)
+	if len(quotes) < 5 {
+		t.Errorf("only %d quotes", len(quotes))
+	}
+	for _, quote := range quotes {
+		if !strings.Contains(status.String(), quote[1]) {
+			t.Errorf("docs/tasks/no-writes.md quotes %s, which twok status does not say", quote[0])
+		}
+	}
+}
+
+// README leads to each page, or to the page of its topic.
+func TestEveryPageIsListed(t *testing.T) {
+	listed := map[string]bool{}
+	indexes := []string{readme, root + "/docs/arbiters/README.md", root + "/docs/backup.md"}
+	for _, index := range indexes {
+		for _, m := range link.FindAllStringSubmatch(read(t, index), -1) {
+			listed[filepath.Join(filepath.Dir(index), m[1])] = true
+		}
+	}
+	for _, pattern := range []string{"*.md", "tasks/*.md", "arbiters/*.md"} {
+		pages, err := filepath.Glob(filepath.Join(root, "docs", pattern))
+		if err != nil || len(pages) == 0 {
+			t.Fatalf("no pages %s: %v", pattern, err)
+		}
+		for _, page := range pages {
+			if !listed[page] {
+				t.Errorf("README.md does not lead to %s", page)
+			}
 		}
 	}
 }

@@ -14,16 +14,16 @@ import (
 
 const readme = "../../../README.md"
 
-// The lines of the demo in README.md are what it prints, but for numbers and for which site leads.
-func TestReadmeDemo(t *testing.T) {
+// The demo prints the lines in docs/concepts.md, but for numbers and for which site leads.
+func TestDemoOutput(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make test-full runs this")
 	}
-	_, rest, _ := strings.Cut(read(t, readme), "\n`make demo`")
+	_, rest, _ := strings.Cut(read(t, root+"/docs/concepts.md"), "\n`make demo`")
 	_, rest, _ = strings.Cut(rest, "```text\n")
 	printed, _, ok := strings.Cut(rest, "```")
 	if !ok || strings.Count(printed, "\n") != 8 {
-		t.Fatalf("README.md shows this of the demo: %q", printed)
+		t.Fatalf("docs/concepts.md shows this of the demo: %q", printed)
 	}
 	etcd, err := lab.Etcd(t.Context(), "3.7", os.Stderr)
 	if err != nil {

@@ -1,5 +1,5 @@
 # twok for the etcd of a control plane of two nodes: the first of two patches for kubeadm. The agent
-# runs etcd in etcd's own container, with the command that kubeadm made. docs/static-pod.md has the
+# runs etcd in etcd's own container, with the command that kubeadm made. docs/pods.md has the
 # steps. Set the image, and the variables of your arbiter. The settings and secrets are files in
 # /etc/twok.
 #
