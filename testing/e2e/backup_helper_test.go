@@ -1,8 +1,6 @@
 package e2e
 
 import (
-	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -101,30 +99,8 @@ func (p *backedUp) forceWithCopy(want int, site string, more ...string) string {
 // empty text until it reports none.
 func (p *backedUp) problem(site, text string) {
 	p.Helper()
-	lab.Eventually(p, fmt.Sprintf("%s reports the backup problem %q", site, text), func(context.Context) error {
-		_, out, _ := p.run("status", "--json", "--arbiter", p.Arbiter, "--endpoints", p.Site(site).ClientURL,
-			"--agents", strings.TrimPrefix(p.Site(site).HealthURL, "http://"))
-		var said struct {
-			Members []struct {
-				Name   string
-				Checks []struct{ Name, Detail string }
-			}
-		}
-		if err := json.Unmarshal([]byte(out), &said); err != nil {
-			return err
-		}
-		got := ""
-		for _, m := range said.Members {
-			for _, c := range m.Checks {
-				if m.Name == site && c.Name == "backup" {
-					got = c.Detail
-				}
-			}
-		}
-		if !strings.Contains(got, text) || text == "" && got != "" {
-			return fmt.Errorf("it reports %q", got)
-		}
-		return nil
+	p.health(site, fmt.Sprintf("the backup problem %q", text), func(h lab.Health) bool {
+		return strings.Contains(h.Backup.Problem, text) && (text != "" || h.Backup.Problem == "")
 	})
 }
 

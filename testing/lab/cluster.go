@@ -90,6 +90,8 @@ type Config struct {
 	CutArbiter bool
 	// ClaimAfter, HeadStart and Tick of the agents; zero: their defaults.
 	ClaimAfter, HeadStart, Tick time.Duration
+	// BackUp has the agents keep their backups at the arbiter, which must be twok's own server.
+	BackUp bool
 	// AgentFlags are added at all sites, AgentEnv to the agents' environment.
 	AgentFlags, AgentEnv []string
 }

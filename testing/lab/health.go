@@ -31,10 +31,20 @@ type Health struct {
 
 	Slow struct{ Cause, Detail string } `json:"slow"`
 
+	Backup BackupHealth `json:"backup"`
+
 	Stuck *struct { // nil: no step is stuck
 		Error     string `json:"error"`
 		EtcdFatal string `json:"etcd_fatal"`
 	} `json:"stuck"`
+}
+
+// BackupHealth is zero for an agent that makes no backups.
+type BackupHealth struct {
+	Key       string `json:"key"`
+	CopiesLog bool   `json:"copies_log"`
+	CopyLagMS int64  `json:"copy_lag_ms"`
+	Problem   string `json:"problem"`
 }
 
 // String is a few words: the role, and armed or the reason why not.

@@ -80,6 +80,9 @@ func (s *Site) AgentArgs() []string {
 	if !s.overrides.noArbiterFlag {
 		args = append(args, "--arbiter", s.arbiter)
 	}
+	if cfg.BackUp {
+		args = append(args, "--backup", s.arbiter)
+	}
 	for _, f := range []struct {
 		name string
 		d    time.Duration
@@ -298,3 +301,6 @@ func lastLine(path string) string {
 	lines := strings.Split(strings.TrimSpace(string(data)), "\n")
 	return lines[len(lines)-1]
 }
+
+// Arbiter is the URL under which this site reaches the record.
+func (s *Site) Arbiter() string { return s.arbiter }

@@ -45,7 +45,7 @@ type Keys []Key
 // ParseKeys reads a file of identities, as age does. Its errors do not repeat the text.
 func ParseKeys(text string) (keys Keys, err error) {
 	for i, line := range textfile.Entries(text) {
-		identity, err := age.ParseX25519Identity(line)
+		identity, err := age.ParseX25519Identity(strings.TrimSpace(line))
 		if err != nil {
 			return nil, fmt.Errorf("key %d is damaged, or is no backup key: a key has 74 characters, "+
 				"and begins with AGE-SECRET-KEY-1", i+1)

@@ -108,6 +108,7 @@ func Run(h history.History, o Options) Report {
 	if o.Timeout <= 0 {
 		o.Timeout = time.Minute
 	}
+	h = h.WithoutLoss()
 	r := Report{Ops: len(h.Ops), Stale: stale(h)}
 	for i := range h.Ops {
 		switch op := &h.Ops[i]; {

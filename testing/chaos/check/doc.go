@@ -23,6 +23,8 @@
 //	replaced       what the last rejoin of each site has replaced is still beside its replacement, with its log,
 //	               and nobody has written to it since
 //
+// After a forced claim, what it has given up counts as refused: see [history.History.WithoutLoss].
+//
 // Besides, how many serializable reads were stale, and how old, is reported; that is no promise.
 //
 // # Invariants

@@ -82,7 +82,7 @@ func All() []Fault {
 	for _, part := range [][]Fault{
 		links(), blip(), crashLoop(), distant(), arbiters(), liars(), fronts(), processes(), disks(),
 		settings(), pasts(), rows(), drains(), handOvers(), steps(), extended(),
-		powerLosses(), failingDisks(), sick(),
+		powerLosses(), failingDisks(), sick(), destroyed(),
 	} {
 		all = append(all, part...)
 	}

@@ -37,6 +37,8 @@ type Stage struct {
 	Role string
 	// Note adds an entry to the run's timeline.
 	Note func(format string, args ...any)
+	// Forced is set by a fault that forces a claim.
+	Forced *history.Forced
 
 	atEnd   []func(context.Context) error
 	refused string

@@ -202,6 +202,7 @@ type Final struct {
 	Record       *Record  `json:"record"`
 	Claims       []Claim  `json:"claims"`
 	Rejoins      []Rejoin `json:"returns"`
+	Forced       *Forced  `json:"forced,omitempty"` // nil: no claim was forced
 	// IDs are the member IDs that each site had, as its agents' traces show.
 	IDs map[string][]uint64 `json:"ids"`
 	// Phases of each site's agent, as its traces show them; for people.

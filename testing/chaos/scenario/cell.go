@@ -131,6 +131,7 @@ var defaultFaults = []string{
 	"disk-frozen-xfs", "disk-read-only-ext4", "disk-errors-xfs",
 	"sick-process", "sick-disk", "sick-network", "sick-link", "sick-full-link",
 	"sick-queue", "sick-learner",
+	"survivor-destroyed", "survivor-destroyed-passwords",
 }
 
 // Default is what make test-safety plays. Roles, versions, arbiters and modes go round. The apiserver is not among

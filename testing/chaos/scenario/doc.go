@@ -24,7 +24,7 @@
 //
 // [Gate] is about twenty cells with each kind of fault, for every commit.
 //
-// The default selection ([Default]) takes about 35 minutes on two cores: 87 cells,
+// The default selection ([Default]) takes about 35 minutes on two cores: 89 cells,
 // each of another fault, which go round roles, versions, arbiters and modes. It is less than every
 // fault once. It has each row of testing/chaos/README.md that is a scenario by name, and each row that a
 // fault shows at all, but F12 (rotation) and F15 (etcd-term); of the 83 named steps it has nine.

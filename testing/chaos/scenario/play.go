@@ -136,6 +136,7 @@ func (p *play) run(ctx context.Context) error {
 	if f.Prepare != nil {
 		f.Prepare(&o)
 	}
+	o.BackUp = o.Arbiter == "serve" && !o.Lies // as an installation with --join does
 	if p.c, err = cluster.New(ctx, o); err != nil {
 		return err
 	}
@@ -189,6 +190,7 @@ func (p *play) run(ctx context.Context) error {
 		if cerr != nil {
 			played = errors.Join(played, cerr)
 		}
+		final.Forced = stage.Forced
 		for _, c := range final.Claims {
 			if c.Won {
 				p.r.Claims++

@@ -47,6 +47,8 @@ type Options struct {
 	Members int
 	// Sites are further sites without a member, for clients. A name has at most eight letters.
 	Sites []string
+	// BackUp is that of lab.Config.
+	BackUp bool
 	// Real selects etcd's default timing and the agents' default claim-after. Otherwise both are as
 	// short as the links allow.
 	Real bool
@@ -140,7 +142,7 @@ func New(ctx context.Context, o Options) (c *Cluster, err error) {
 		return c, err
 	}
 	cfg := lab.Config{
-		Dir: o.Dir, Members: o.Members, Mode: mode, Twok: o.Twok, CutArbiter: true, EtcdFlags: o.EtcdFlags, AgentEnv: o.AgentEnv,
+		Dir: o.Dir, Members: o.Members, Mode: mode, Twok: o.Twok, CutArbiter: true, BackUp: o.BackUp, EtcdFlags: o.EtcdFlags, AgentEnv: o.AgentEnv,
 		// Failovers follow each other quickly in these tests.
 		AgentFlags: append([]string{"--hold-down", "0", "--min-run", "3s", "--record-interval", "1s"}, o.AgentFlags...),
 	}
