@@ -17,8 +17,9 @@ func (r *Register) Bulk() func() (*container.Client, error) {
 	at := *r.blob
 	at.Path = strings.TrimSuffix(at.Path, "/"+r.cfg.Blob)
 	options := &container.ClientOptions{ClientOptions: policy.ClientOptions{
-		Transport: &kept.Transport{Like: r.client.Transport, Authorize: r.addSAS},
-		Retry:     policy.RetryOptions{MaxRetries: -1}, PerCallPolicies: []policy.Policy{fixedVersion{}},
+		Transport:       &kept.Transport{Like: r.client.Transport, Authorize: r.addSAS},
+		Retry:           policy.RetryOptions{MaxRetries: -1},
+		PerCallPolicies: []policy.Policy{fixedVersion{}},
 	}}
 	return func() (*container.Client, error) {
 		switch c, err := r.credentials(); {

@@ -18,7 +18,7 @@ import (
 
 // Google keeps objects in a bucket of Google Cloud Storage. t adds the credentials.
 func Google(endpoint string, t http.RoundTripper, bucket, prefix string) (objects.Store, error) {
-	client := &http.Client{Transport: t, // which would send the token to wherever a redirect leads
+	client := &http.Client{Transport: abrupt{t}, // t would send the token wherever a redirect leads
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	service, err := storage.NewService(context.Background(),
 		option.WithHTTPClient(client), option.WithEndpoint(endpoint+"/storage/v1/"))
@@ -27,6 +27,31 @@ func Google(endpoint string, t http.RoundTripper, bucket, prefix string) (object
 	}
 	g := google{service.Objects, bucket, prefix + suffix}
 	return objects.Guard("gs://"+bucket+"/"+prefix, g), nil
+}
+
+// abrupt sends no more of a body once its context has ended, as it has when a source fails. The
+// library then still closes its multipart message, and the store would keep a truncated object.
+type abrupt struct{ next http.RoundTripper }
+
+func (a abrupt) RoundTrip(req *http.Request) (*http.Response, error) {
+	if req.Body != nil {
+		req = req.Clone(req.Context())
+		req.Body = abruptBody{req.Body, req.Context()}
+	}
+	return a.next.RoundTrip(req)
+}
+
+type abruptBody struct {
+	io.ReadCloser
+	ctx context.Context
+}
+
+func (b abruptBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if err := b.ctx.Err(); err != nil {
+		return 0, err
+	}
+	return n, err
 }
 
 type google struct {
