@@ -148,3 +148,19 @@ func TestServeSecured(t *testing.T) {
 		}
 	}
 }
+
+// The installer stores the text of a quota, and the service reads it again.
+func TestServeQuotaKeepsItsValue(t *testing.T) {
+	for typed, stored := range map[string]string{
+		"0": "0B", "10GB": "10GB", "1500 mb": "1.5GB", "1GiB": "1073741824"} {
+		size, err := parseSize(typed)
+		if got := formatSize(size); err != nil || got != stored {
+			t.Errorf("%s is stored as %s, want %s; %v", typed, got, stored, err)
+		}
+	}
+	for _, typed := range []string{"", "-1", "much", "10EB"} {
+		if size, err := parseSize(typed); err == nil {
+			t.Errorf("%q is read as %d", typed, size)
+		}
+	}
+}

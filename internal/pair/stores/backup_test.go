@@ -1,12 +1,15 @@
 package stores
 
 import (
+	"encoding/pem"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"twok/arbiter/httpcas"
 )
 
 func TestBackupCredentialsStayWithTheirStore(t *testing.T) {
@@ -94,6 +97,31 @@ func TestBackupURLsThatAreRefused(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), words) ||
 			strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: %v, want %q and no secret", url, err, words)
+		}
+	}
+}
+
+func TestBackupsTrustOnlyTheirOwnCA(t *testing.T) {
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set(httpcas.HeaderBackups, "1")
+	}))
+	defer server.Close()
+	ca := filepath.Join(t.TempDir(), "ca.pem")
+	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	if err := os.WriteFile(ca, text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	url := server.URL + "/pair"
+	for _, c := range []struct {
+		variable, arbiter string
+		trusted           bool
+	}{{envCA, url, true}, {envCA, "", false}, {"TWOK_BACKUP_CA_FILE", "", true}} {
+		store, err := OpenBackupWith(url, c.arbiter, map[string]string{c.variable: ca})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := store.List(t.Context(), "log"); (err == nil) != c.trusted {
+			t.Errorf("%+v: %v", c, err)
 		}
 	}
 }
