@@ -75,7 +75,7 @@ its settings from files, and reloads them on a change without restarting etcd:
 
 With --check, the agent runs every check once, prints each problem with its fix, and exits. This
 is safe while an agent and etcd are running: it stops nothing, and writes only the probe's
-scratch key and temporary directories in the data directory.
+scratch key, temporary directories in the data directory, and a test object at --backup.
 
 Every flag except --check can also be set as an environment variable with the prefix TWOK_.
 

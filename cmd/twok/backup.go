@@ -134,7 +134,7 @@ func (o *localOptions) localSettings(jsonUsage string) setting.Set {
 func (o *localOptions) complete(c *cli.Context, settings setting.Set) error {
 	err := o.completeWith(c, settings, func() install.Target {
 		t := install.Target{SettingsFile: o.settingsFile, Arbiter: o.arbiter, ArbiterOptional: true,
-			WantsDataDir: true}
+			WantsKeys: true}
 		if o.members.DefaultToLocal {
 			t.Members = &o.members
 		}

@@ -62,7 +62,8 @@ A port that it opens gets certificates from twok, unless it has some already, or
 the agent, and prints what to run on the second machine. With twok's certificates it also prints
 an invitation, a secret that lets that machine fetch its own within an hour.
 
-Without --arbiter, it prompts for the join token of "twok service install arbiter". For the
+Without --arbiter, it prompts for the join token of "twok service install arbiter", and the pair
+saves encrypted backups on that server unless you pass --backup '' or another URL. For the
 credentials of other stores, see "twok service install agent --help".` + growExitCodes,
 	})
 }
@@ -78,8 +79,9 @@ func pairJoinCommand() *cli.Command {
 URL is the first member's client URL. "twok pair init" prints the whole command.
 
 This machine needs the same minor version of etcd, and a systemd unit for it. An invitation brings
-it certificates, the arbiter's token and the notification URLs. Without one, it needs its own
-certificates, and the command prompts for the arbiter's join token.
+it certificates, the arbiter's token, the notification URLs and the files that open the backups'
+store. Without one, it needs its own certificates, and the command prompts for the arbiter's join
+token. It makes backups as the first member does.
 
 Settings that this etcd lacks are taken from the first member. An empty etcd is set aside, and one
 with data is refused. The member joins as a learner, and is promoted only when its copy is equal
@@ -186,7 +188,7 @@ func newGrowOptions(do func(context.Context, grow.Options) (grow.Result, error))
 func (o *growOptions) installSettings() setting.Set {
 	o.Settings = agentService().installOptions().Settings
 	needed := regexp.MustCompile(`^(arbiter|client-|peer-|user|password-file|data-dir|claim-after|` +
-		`takeover|weight|health-listen|notify-|heartbeat-)`)
+		`takeover|weight|health-listen|notify-|heartbeat-|backup)`)
 	agent := slices.DeleteFunc(slices.Clone(o.Settings),
 		func(s *setting.Setting) bool { return !needed.MatchString(s.Name) })
 	return slices.Concat(setting.Set{

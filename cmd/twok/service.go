@@ -65,6 +65,11 @@ ignored if you pass --arbiter-credentials-file, or if credentials for the same s
 installed; use that flag to replace them. HTTP_PROXY, HTTPS_PROXY and NO_PROXY (also in lowercase)
 are saved for every scheme, as are NOTIFY_HTTPS_PROXY and NOTIFY_NO_PROXY, which apply only to
 notifications and the heartbeat. None of these variables are passed on to etcd.
+
+A new pair with --join saves encrypted backups on that server, and a new member does as the other
+member does. --backup '' turns backups off, and --backup URL chooses another place. Backups at the
+arbiter's store use its credentials. For another store, the installer picks up the same variables,
+or takes the --backup-* files. It tries the store first.
 `
 
 func agentService() serviceKind {
@@ -84,11 +89,12 @@ With "-- etcd FLAGS...", the unit is twok-etcd.service. It runs etcd with the en
 etcd's original unit, which becomes a second name for it. This restarts etcd, as does every later
 change.
 
-The defaults of --takeover, --claim-after, --on-stop and --on-loss apply only to the first
-installation.
+The defaults of --takeover, --claim-after, --on-stop and --on-loss apply only to a new
+installation. After "twok service remove", that is one with --join or with another --arbiter.
 
 ` + arbiterAccessHelp,
 		defaults: map[string]string{"on-stop": "hand-over", "on-loss": "stop", "takeover": "live",
+			"backup":      "the other member's, or the server of --join for a new pair",
 			"claim-after": "3s, or the other member's; more if the measured links need it"},
 		declare: func(o *installOptions) {
 			o.notStored = append(o.notStored, o.join.settings()...)
@@ -104,7 +110,24 @@ installation.
 				setting.Text(new(string), "arbiter-credentials-file",
 					"`FILE` with an Azure SAS or account key, or a Google service account key"),
 				setting.Bool(new(bool), "arbiter-use-proxy", "reach an https arbiter through HTTPS_PROXY"))
+			o.Settings = append(o.Settings, backupAccessSettings()...)
 		},
+	}
+}
+
+// backupAccessSettings are stored as stores.BackupVariables.
+func backupAccessSettings() setting.Set {
+	return setting.Set{
+		setting.Text(new(string), "backup-credentials-file", "`FILE` with the backups' AWS "+
+			"credentials, Azure SAS or account key, or Google service account key"),
+		setting.Text(new(string), "backup-ca-file", "`FILE` with the CA of the backups' store"),
+		setting.Text(new(string), "backup-token-file", "`FILE` with the token of the backups' server"),
+		setting.Text(new(string), "backup-user", "user `NAME` for the backups' server"),
+		setting.Text(new(string), "backup-password-file", "`FILE` with that user's password"),
+		setting.Text(new(string), "backup-client-cert-file",
+			"`FILE` with a client certificate for the backups' server"),
+		setting.Text(new(string), "backup-client-key-file", "`FILE` with that certificate's key"),
+		setting.Bool(new(bool), "backup-use-proxy", "reach the backups' server through HTTPS_PROXY"),
 	}
 }
 

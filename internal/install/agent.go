@@ -52,7 +52,7 @@ func planAgent(ctx context.Context, in *installation) (err error) {
 		return err
 	}
 	in.storeNotifyProxy()
-	if err := in.addArbiterAccess(); err != nil {
+	if err := in.planStores(); err != nil {
 		return err
 	}
 	if kept, err := in.keepUnit(ctx); kept || err != nil {
@@ -79,16 +79,40 @@ func planAgent(ctx context.Context, in *installation) (err error) {
 	return in.setShippedDefaults()
 }
 
-// setShippedDefaults gives a first installation the settings of the shipped agent.env, but for its
+// planStores comes after the arbiter's URL is final.
+func (in *installation) planStores() error {
+	if err := cmp.Or(in.noteIfNew(), in.planBackupAccess()); err != nil {
+		return err
+	}
+	in.planBackup()
+	return in.addArbiterAccess()
+}
+
+// noteIfNew tells a new installation from a change or an upgrade. Settings without a unit, as a
+// removal leaves them, bring the former agent back, unless this run leads to a pair by itself.
+func (in *installation) noteIfNew() error {
+	former, err := in.service.Setting("arbiter")
+	_, missing := os.Stat(in.service.SettingsFile)
+	namesPair := former != in.get("arbiter") || in.options.JoinToken != nil ||
+		in.options.Stage != InPair
+	in.isNew = missing != nil || namesPair && !in.service.IsInstalled() && !IsSupervising()
+	return err
+}
+
+// setShippedDefaults gives a new installation the settings of the shipped agent.env, but for its
 // examples of addresses and files. A later one must not get them: a setting that its file does not
 // name has the agent's own default.
 func (in *installation) setShippedDefaults() error {
-	if _, err := os.Stat(in.service.SettingsFile); err == nil {
+	if !in.isNew {
 		return nil
 	}
 	shipped, err := systemd.ShippedSettings("systemd/agent.env")
 	if err != nil {
 		return err
+	}
+	if v := setting.Variable("claim-after"); in.options.OtherAgent != nil &&
+		!slices.Contains(in.given, v) {
+		in.Settings.Set(v, "") // it may be left from another pair
 	}
 	in.choosesClaimAfter = in.get("claim-after") == "" && !in.isGiven("claim-after")
 	if in.choosesClaimAfter {
@@ -104,12 +128,12 @@ func (in *installation) setShippedDefaults() error {
 	return nil
 }
 
-// addArbiterAccess adds what the arbiter's store needs beside the flags.
+// addArbiterAccess adds what the stores of the record and the backups need beside the flags.
 func (in *installation) addArbiterAccess() (err error) {
-	scheme, _, _ := strings.Cut(strings.ToLower(in.get("arbiter")), "://")
 	for _, v := range slices.Sorted(slices.Values(os.Environ())) {
 		name, value, _ := strings.Cut(v, "=")
-		if etcdsettings.IsProxy(name) || isStoreVariable(scheme, name) {
+		isTaken := func(scheme string) bool { return isStoreVariable(scheme, name) }
+		if etcdsettings.IsProxy(name) || slices.ContainsFunc(in.storeSchemes(), isTaken) {
 			err = errors.Join(err, in.setVariable(name, value))
 		}
 	}

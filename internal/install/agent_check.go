@@ -37,6 +37,9 @@ func checkAgent(ctx context.Context, in *installation, trial *systemd.Trial) err
 	if err != nil {
 		return err
 	}
+	if in.proposeBackup(report) {
+		return in.check(ctx)
+	}
 	changed := in.adaptClaimAfter(report)
 	if changed { // the trial has the former value, which several checks have judged
 		report, err = in.runAgentCheck(ctx, trial, "--claim-after", in.get("claim-after"))
@@ -55,7 +58,15 @@ func checkAgent(ctx context.Context, in *installation, trial *systemd.Trial) err
 	report.Checks = in.stage().relevant(report.Checks)
 	all := len(report.Checks)
 	report.Checks = in.checksForMove(ctx, report.Checks)
-	if len(report.Checks) < all && len(check.Names(report.Checks, check.Refused)) == 0 {
+	isBrief := len(report.Checks) < all
+	passes := len(check.Names(report.Checks, check.Refused)) == 0
+	if passes { // otherwise the backups may fail for the same cause
+		report.Checks, err = in.settleBackup(report.Checks)
+	}
+	if err != nil {
+		return err
+	}
+	if isBrief && passes {
 		return in.showBriefly(report.Checks, "the arbiter has passed its probe")
 	}
 	if err := in.showChecks(report.Taken, report.Checks); err != nil {

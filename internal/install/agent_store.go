@@ -21,11 +21,11 @@ func (in *installation) prepareStore() error {
 		return ui.UsageError("--arbiter: %w", err) // with --skip-check a SAS would be stored in the URL
 	}
 	scheme := schemeOf(record)
-	if scheme == "s3" {
+	if slices.Contains(in.storeSchemes(), "s3") {
 		in.reviewSessionToken()
 	}
 	return errors.Join(in.dropServerAccess(scheme), in.storeCloudCredentials(scheme),
-		in.dropStoreVariables(scheme), in.restoreProxy(), in.acceptFormerArbiter())
+		in.dropStoreVariables(), in.restoreProxy(), in.acceptFormerArbiter())
 }
 
 // dropServerAccess is for a move from a server to an object store, which would refuse the former
@@ -56,12 +56,18 @@ func schemeOf(record string) string {
 	return scheme
 }
 
+// storeSchemes are those of the record and of the backups.
+func (in *installation) storeSchemes() []string {
+	return []string{schemeOf(in.get("arbiter")), schemeOf(in.get("backup"))}
+}
+
 // dropStoreVariables is for a move away from S3 or a ConfigMap. The variables stay if the agent
-// needs them to retire the record there.
-func (in *installation) dropStoreVariables(scheme string) error {
+// needs them for the backups, or to retire the record there.
+func (in *installation) dropStoreVariables() error {
 	former, err := in.service.Setting("arbiter")
 	left := schemeOf(former)
-	if err != nil || left == scheme || left == schemeOf(in.get("former-arbiter")) {
+	if err != nil || slices.Contains(in.storeSchemes(), left) ||
+		left == schemeOf(in.get("former-arbiter")) {
 		return err
 	}
 	for _, v := range in.Settings.Environ() {
@@ -72,11 +78,12 @@ func (in *installation) dropStoreVariables(scheme string) error {
 	return nil
 }
 
-// dropUnusedCopies removes the copies that a change of the arbiter leaves without a setting,
+// dropUnusedCopies removes the copies that a change of a store leaves without a setting,
 // because they hold valid secrets, and --purge would not find them.
 func (in *installation) dropUnusedCopies() error {
 	installed, err := systemd.ReadSettings(in.service.SettingsFile)
-	if err != nil || in.service.value(installed, "arbiter") == in.get("arbiter") {
+	stays := func(flag string) bool { return in.service.value(installed, flag) == in.get(flag) }
+	if err != nil || stays("arbiter") && stays("backup") {
 		return err
 	}
 	// The services share the directory, so another one may have been given the same file.
@@ -124,13 +131,18 @@ func (in *installation) storeCloudCredentials(scheme string) error {
 	if err != nil || in.get(flag) != "" && sameStore(former, in.get("arbiter")) {
 		return err // a shell may have those variables for other work
 	}
+	return in.takeCloudVariables(scheme, "arbiter")
+}
+
+// takeCloudVariables is for the "arbiter" or the "backup".
+func (in *installation) takeCloudVariables(scheme, store string) error {
 	variable, text, err := stores.CloudCredentials(scheme, os.Getenv)
 	if err != nil {
 		return ui.WithCode(err, ui.ExitUsage)
 	}
 	if variable != "" {
-		fmt.Fprintln(in.options.Log, "the arbiter's credentials are taken from", variable)
-		in.addFile(flag, systemd.File{Data: []byte(text), Secrecy: systemd.Secret})
+		fmt.Fprintln(in.options.Log, "the "+store+"'s credentials are taken from", variable)
+		in.addFile(store+"-credentials-file", systemd.File{Data: []byte(text), Secrecy: systemd.Secret})
 	}
 	return nil
 }
@@ -148,8 +160,12 @@ func (in *installation) reviewSessionToken() {
 		}
 	}
 	if value != "" || in.Settings.Get(token) != "" {
-		fmt.Fprintln(in.options.Log, "warning: nothing renews the stored "+token+", and no member can "+
-			"take over once it has expired; run this command again with permanent keys")
+		effect := "backups fail"
+		if schemeOf(in.get("arbiter")) == "s3" {
+			effect = "no member can take over"
+		}
+		fmt.Fprintf(in.options.Log, "warning: nothing renews the stored %s, and %s once it has expired; "+
+			"run this command again with permanent keys\n", token, effect)
 	}
 }
 

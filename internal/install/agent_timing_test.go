@@ -15,9 +15,7 @@ import (
 // planning is a run of the installer, beside an etcd with slow timers, on the given settings. Without any it is the first.
 func planning(t *testing.T, o Options, settings ...string) (*installation, *strings.Builder) {
 	in, log := reinstalling(t, settings...)
-	if len(settings) == 0 {
-		noError(t, os.Remove(in.service.SettingsFile))
-	}
+	in.isNew = len(settings) == 0
 	in.options, in.options.Log = o, log
 	in.options.Settings = setting.Set{setting.Text(new(string), "claim-after", ""), setting.Text(new(string), "takeover", "")}
 	in.timing.election = 6 * time.Second

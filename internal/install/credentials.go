@@ -27,9 +27,11 @@ func sameStore(a, b string) bool {
 }
 
 // credentialGroup names the variables that only make sense together. It is empty for a variable
-// that is not for the arbiter.
+// that is not for the arbiter or the backups.
 func credentialGroup(name string) string {
 	switch upper := strings.ToUpper(name); {
+	case slices.Contains(stores.BackupVariables(), name):
+		return "backup " + credentialGroup(arbiterTwin(name))
 	case name == setting.Variable("arbiter-ca-file"), name == "KUBECONFIG", name == "AWS_CA_BUNDLE":
 		return name
 	case name == setting.Variable("arbiter-cert-file"), name == setting.Variable("arbiter-key-file"):

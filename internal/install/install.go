@@ -93,8 +93,12 @@ type installation struct {
 	// unsureSince is when the agent that is waited for last had another reason than vote-unsure.
 	unsureSince time.Time
 
+	isNew             bool // an agent gets the defaults of an installation
 	timing            timing
-	choosesClaimAfter bool // this is a first installation, and the user has named none
+	choosesClaimAfter bool // it is new, and the user has named none
+
+	backups           *backupFacts  // nil: the installer does not choose
+	unitWithoutBackup *systemd.Unit // for a choice that the check takes back
 }
 
 // PrintInstall shows what Install would write and run, and changes nothing.
@@ -119,7 +123,13 @@ func (svc Service) Install(ctx context.Context, o Options) (Result, error) {
 	if err := p.Check(ctx, 0); err != nil {
 		return Result{}, err
 	}
-	return p.Apply(ctx)
+	result, err := p.Apply(ctx)
+	if err != nil || svc.Name != "agent" {
+		return result, err
+	}
+	advice, err := BackupAdvice()
+	result.Next = append(result.Next, advice...)
+	return result, err
 }
 
 // Prepared is an installation in its steps, for a caller that checks several services before it
@@ -251,6 +261,9 @@ func (in *installation) prepare(ctx context.Context) (err error) {
 	}
 	if err := in.provideFiles(); err != nil {
 		return err
+	}
+	if svc.Name == "agent" {
+		in.allowBackupDirectory()
 	}
 	return in.dropUnusedCopies()
 }

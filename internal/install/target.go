@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"slices"
 
@@ -39,6 +40,8 @@ type Target struct {
 	Binds, Rebind bool
 	// WantsDataDir: the command's --data-dir is that of the installed member, if that has data.
 	WantsDataDir bool
+	// WantsKeys: it is that also without data, because the key of the backups may still be there.
+	WantsKeys bool
 }
 
 // ErrEtcdDown marks the error of Target.Binds while the installed member's etcd is not found.
@@ -86,8 +89,31 @@ func shareOf(t Target, arbiter, clientURL string) share {
 	}
 }
 
+// lendable leaves out the installed credentials of each store that the command does not use.
+func (t Target) lendable(s share, installed map[string]string, typedBackup string,
+) map[string]string {
+	backup := installed[setting.Variable("backup")]
+	forBackup := backup != "" &&
+		(typedBackup == "" && s.pair || stores.SameService(typedBackup, backup))
+	awsIsForBackup := schemeOf(backup) == "s3" &&
+		schemeOf(installed[setting.Variable("arbiter")]) != "s3"
+	lent := maps.Clone(installed)
+	maps.DeleteFunc(lent, func(name, _ string) bool {
+		switch {
+		case slices.Contains(stores.BackupVariables(), name):
+			return !forBackup
+		case isStoreVariable("s3", name) && awsIsForBackup:
+			return !forBackup || schemeOf(t.Arbiter) == "s3" || schemeOf(t.OldArbiter) == "s3"
+		case credentialGroup(name) == "proxy":
+			return !forBackup && !s.credentials
+		}
+		return !s.credentials
+	})
+	return lent
+}
+
 // Complete offers a command's settings their share of the installed agent's, and puts the
-// credentials for the arbiter into the environment. Settings that were given stay as they are.
+// credentials for the stores into the environment. Settings that were given stay as they are.
 // A warning goes to stderr.
 func (t Target) Complete(ctx context.Context, settings setting.Set, stderr io.Writer) error {
 	installed, err := readInstalled(t.SettingsFile)
@@ -96,12 +122,14 @@ func (t Target) Complete(ctx context.Context, settings setting.Set, stderr io.Wr
 	}
 	clientURL := setting.EtcdURLs(installed[setting.Variable("client-url")])
 	s := shareOf(t, stores.Normalize(installed[setting.Variable("arbiter")]), clientURL)
-	if s.credentials {
-		// The stores, and the libraries below them, read their credentials from the environment.
-		for name, value := range credentialsFrom(installed, os.Environ()) {
-			if err := os.Setenv(name, value); err != nil {
-				return fmt.Errorf("%s: %w", name, err)
-			}
+	typedBackup := ""
+	if b := settings.Named("backup"); b != nil {
+		typedBackup = b.Text()
+	}
+	// The stores, and the libraries below them, read their credentials from the environment.
+	for name, value := range credentialsFrom(t.lendable(s, installed, typedBackup), os.Environ()) {
+		if err := os.Setenv(name, value); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
 	asksLocal := t.Members != nil && t.Members.AsksLocal()
@@ -148,6 +176,9 @@ func (t Target) sharedNames(s share, asksLocal bool, dataDir string) []string {
 	}
 	if s.pair {
 		names = append(names, "health-listen", "agents", "claim-after", "backup")
+	}
+	if s.pair && t.WantsKeys {
+		names = append(names, "data-dir")
 	}
 	if t.Arbiter == "" {
 		names = append(names, "arbiter")

@@ -87,7 +87,12 @@ func Install(ctx context.Context, o InstallOptions) (Outcome, error) {
 	if o.Print != nil {
 		return in.outcome(), in.print(o.Print)
 	}
-	return in.outcome(), in.run(ctx, o.Log)
+	if err := in.run(ctx, o.Log); err != nil || !in.storesAgent {
+		return in.outcome(), err
+	}
+	advice, err := install.BackupAdvice()
+	in.next = append(advice, in.next...)
+	return in.outcome(), err
 }
 
 // serviceStep installs a service.

@@ -95,5 +95,12 @@ func CheckVoters(voters []Voter, err error, etcd, addAgent string) check.Result 
 		return failed(etcd+" has two voters, and "+ui.Printable(gap.What),
 			cmp.Or(ui.Printable(gap.Remedy), addAgent))
 	}
-	return passed("the agents of both members of " + etcd + " are armed")
+	armed := "the agents of both members of " + etcd + " are armed"
+	for _, v := range voters {
+		if b := v.Agent.Backup; b != nil && b.Problem != "" {
+			return check.Result{State: check.Warning, Remedy: ui.Printable(b.Remedy),
+				Detail: armed + ", but the backups of " + ui.Printable(v.Name+" fail: "+b.Problem)}
+		}
+	}
+	return passed(armed)
 }

@@ -16,4 +16,7 @@ data:
   on-stop: hand-over
   # After the other member took over, etcd stays stopped until it rejoins, so that clients leave it.
   on-loss: stop
+  # Encrypted backups. With `twok arbiter serve`, the URL can be the same as that of arbiter. Save
+  # their key elsewhere: kubectl exec etcd-0 -c etcd -- /twok/twok backup key > FILE
+  # backup: https://twok-arbiter:7379/etcd
   log-level: info

@@ -45,6 +45,9 @@ machine:
               - {name: TWOK_DATA_DIR, value: /var/lib/etcd}
               - {name: TWOK_HEALTH_LISTEN, value: "127.0.0.1:7380"} # ":7380" lets Prometheus reach it
               - {name: TWOK_ARBITER, value: "https://arbiter.example:7379/control-plane"}
+              # Encrypted backups on that server. Their key is /var/lib/etcd/twok-backup.key: save it
+              # elsewhere, with `talosctl read`.
+              # - {name: TWOK_BACKUP, value: "$(TWOK_ARBITER)"}
               - {name: TWOK_ARBITER_CA_FILE, value: /etc/twok/ca.pem}
               - {name: TWOK_ARBITER_CERT_FILE, value: /system/secrets/etcd/admin.crt}
               - {name: TWOK_ARBITER_KEY_FILE, value: /system/secrets/etcd/admin.key}

@@ -97,7 +97,12 @@ func (f *first) invite(ctx context.Context) (Result, error) {
 
 func (f *first) withJoinCommand(ctx context.Context, r Result) (_ Result, err error) {
 	r.Command = f.joinCommand()
-	r.Next = []string{"Install the same etcd on the second machine, and run this command there."}
+	r.Next, err = install.BackupAdvice()
+	if err != nil {
+		return r, err
+	}
+	r.Next = append(r.Next,
+		"Install the same etcd on the second machine, and run this command there.")
 	if f.draft.hasOwnFiles() || f.hasPasswords {
 		r.Next = append(r.Next,
 			"Each file that it names must exist there, and so must that member's own certificates.")

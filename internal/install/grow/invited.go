@@ -15,6 +15,7 @@ import (
 	"twok/internal/install"
 	"twok/internal/install/systemd"
 	"twok/internal/notify"
+	"twok/internal/pair/stores"
 	"twok/internal/textfile"
 	"twok/internal/ui"
 )
@@ -23,7 +24,7 @@ import (
 
 // sharedFiles are the agent's settings whose files a new member gets.
 var sharedFiles = []string{"arbiter-ca-file", "arbiter-token-file", notify.URLFlag,
-	notify.HeartbeatFlag}
+	notify.HeartbeatFlag, "backup-ca-file", "backup-token-file", "backup-credentials-file"}
 
 // invitation is empty if etcd has no certificates from twok. The agent is installed by now.
 func (f *first) invitation(ctx context.Context) (string, error) {
@@ -124,8 +125,13 @@ func (s *second) takeSecrets(ctx context.Context, values map[string]string) (err
 	}
 	maps.Copy(s.authorities, shared.Authorities)
 	hasLogin := s.JoinToken != nil || s.isGiven("arbiter-user") || s.isGiven("arbiter-cert-file")
+	first := s.report.Backup
+	backsUpElsewhere := first == nil ||
+		s.isGiven("backup") && !stores.SameService(s.setting("backup"), first.URL)
 	for _, flag := range sharedFiles {
-		if data := shared.Files[flag]; data != nil && !(hasLogin && strings.HasPrefix(flag, "arbiter")) {
+		isUnwanted := hasLogin && strings.HasPrefix(flag, "arbiter") ||
+			backsUpElsewhere && strings.HasPrefix(flag, "backup")
+		if data := shared.Files[flag]; data != nil && !isUnwanted {
 			var path string
 			err = errors.Join(err, s.stage(&path, flag, data))
 			values[flag] = path

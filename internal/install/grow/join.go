@@ -106,12 +106,14 @@ func (s *second) result() (Result, error) {
 		r.Next = append(r.Next, "The first member has a notification URL, and this one lacks it, so "+
 			"nobody would hear of its takeover: "+notify.Page+".")
 	}
+	advice, adviceErr := install.BackupAdvice()
+	r.Next = append(r.Next, advice...)
 	var url string
 	r.ProxyCommand, url = s.proxyCommand()
 	r.Next = append(r.Next, "A client that knows only one member fails when that member does. "+
 		"Run this on each machine of the pair, and point its clients to "+url+
 		" (docs/clients.md):")
-	return r, err
+	return r, cmp.Or(err, adviceErr)
 }
 
 func (s *second) findEtcd(ctx context.Context) (err error) {

@@ -177,6 +177,18 @@ func (u *Unit) AllowPaths(paths ...string) {
 	}
 }
 
+// WritingToMount returns a copy that may write to dir. It does not name dir in ReadWritePaths=,
+// because systemd would then look at it before each start, and wait for a mount that hangs.
+func (u *Unit) WritingToMount(dir string) *Unit {
+	wider := &Unit{lines: slices.Clone(u.lines)}
+	wider.Set("ProtectSystem", "full")
+	wider.AllowPaths(dir)
+	if inHome(dir) {
+		wider.Set("ProtectHome")
+	}
+	return wider
+}
+
 func inHome(path string) bool { return below(path, "/root", "/home", "/run/user") }
 func inTemp(path string) bool { return below(path, "/tmp", "/var/tmp") }
 

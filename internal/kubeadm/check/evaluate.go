@@ -245,6 +245,9 @@ func evaluateOwnEtcd(f *facts.Facts) check.Result {
 	case f.Agent.Problem == "" && len(f.ControlPlaneWithoutTwok()) > 0:
 		return warned("the agent is armed, but the other member may have none",
 			facts.InstallCommand+" --join, on "+facts.ListNames(f.ControlPlaneWithoutTwok()))
+	case f.Agent.Problem == "" && f.Backup.Problem != "":
+		return warned("the agent is armed, but its backups fail: "+ui.Printable(f.Backup.Problem),
+			ui.Printable(f.Backup.Remedy))
 	case f.Agent.Problem == "" && f.Node.StopsPodsFirst && !f.Agent.InPod && !f.Node.Etcd.OnHost:
 		return warned("the agent is armed, but the kubelet's shutdownGracePeriod stops etcd before it "+
 			"can hand over", "run `systemctl stop kubelet` before a reboot")

@@ -166,6 +166,20 @@ func TestKubeProxyThatIsTurnedOff(t *testing.T) {
 	}
 }
 
+func TestFailingBackupsAreAWarning(t *testing.T) {
+	f := factstest.ProtectedNode()
+	f.Backup = agentreport.Backup{Problem: "no room", Remedy: "make some"}
+	armed := agentreport.Report{Armed: true, Role: "leader"}
+	failing := armed
+	failing.Backup = &f.Backup
+	external := facts.ExternalEtcd{Voters: []watch.Voter{{Name: "a", Agent: &armed}, {Name: "b", Agent: &failing}}}
+	for _, r := range []check.Result{evaluateOwnEtcd(f), evaluateExternalEtcd(external)} {
+		if r.State != check.Warning || !strings.Contains(r.Detail, "no room") || r.Remedy != "make some" {
+			t.Errorf("%+v", r)
+		}
+	}
+}
+
 func TestManifestThatFoundsACluster(t *testing.T) {
 	for founds, want := range map[bool]check.State{false: check.OK, true: check.Warning} {
 		f := factstest.ProtectedNode()

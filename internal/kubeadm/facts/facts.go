@@ -13,6 +13,7 @@ import (
 	"twok/internal/install"
 	"twok/internal/nodeloss"
 	"twok/internal/pair/agent"
+	"twok/internal/pair/agentreport"
 	"twok/internal/pair/failover"
 	"twok/internal/proxy"
 	"twok/internal/ui"
@@ -56,11 +57,12 @@ type Facts struct {
 	Overrides    []ExternalEtcd // of --etcd-servers-overrides
 	APIServerErr error          // why the own one is not ready
 	APIServer    Process
-	MemberIsOut  bool    // the agent says that its etcd has no leader, or has yet to rejoin
-	IsSingle     bool    // the agent says that etcd has never been a pair
-	AgentWorks   bool    // although it has a problem to report
-	AccessErr    error   // why the node-loss controller may not use the API
-	Survey       *Survey // nil: it was not read
+	MemberIsOut  bool               // the agent says that its etcd has no leader, or has yet to rejoin
+	IsSingle     bool               // the agent says that etcd has never been a pair
+	AgentWorks   bool               // although it has a problem to report
+	Backup       agentreport.Backup // of an agent that is healthy
+	AccessErr    error              // why the node-loss controller may not use the API
+	Survey       *Survey            // nil: it was not read
 	SurveyErr    error
 	// Uncertified has, for each name of the proxy, the apiservers whose certificates lack it.
 	Uncertified map[string][]string
@@ -287,6 +289,11 @@ func (f *Facts) readServices(ctx context.Context) {
 			s.Problem, s.Remedy = explain(body)
 			s.Problem = ui.Printable(ui.OneLine(cmp.Or(s.Problem, http.StatusText(status))))
 			s.Remedy = ui.Printable(cmp.Or(s.Remedy, "journalctl -u "+svc.UnitName()))
+		case svc.Name == install.Agent().Name:
+			var st agent.Status
+			if json.Unmarshal(body, &st) == nil && st.Backup != nil {
+				f.Backup = *st.Backup
+			}
 		}
 		return s
 	}

@@ -42,6 +42,7 @@ func (a *Agent) showBackup(st *Status) {
 		return
 	}
 	st.Backup = new(k.Status())
+	st.Backup.AtArbiter = k.URL == a.cfg().ArbiterName
 	if st.Backup.Problem != "" {
 		warning := check.Result{Name: agentreport.BackupCheck, State: check.Warning,
 			Detail: st.Backup.Problem, Remedy: st.Backup.Remedy}

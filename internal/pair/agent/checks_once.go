@@ -16,6 +16,7 @@ import (
 	"twok/internal/daemon/check"
 	etcdsettings "twok/internal/etcd/settings"
 	"twok/internal/pair/agentreport"
+	"twok/internal/pair/backup/keeper"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/observe"
 	"twok/internal/pair/preflight"
@@ -33,7 +34,8 @@ type Report struct {
 	Taken   []etcdsettings.Setting `json:"taken"`
 	Checks  []check.Result         `json:"checks"`
 
-	// The installer chooses claim-after by these two.
+	// The installer chooses claim-after and the backups by these.
+	HasRecord         bool                `json:"has_record,omitempty"`
 	LeastClaimAfterMS int64               `json:"least_claim_after_ms,omitempty"`
 	OtherAgent        *agentreport.Report `json:"other_agent,omitempty"`
 }
@@ -59,7 +61,9 @@ func (r Report) Err() error {
 
 // CheckSettings completes the settings as a [Daemon] does, and runs Check.
 func CheckSettings(ctx context.Context, given Config, p daemon.Process) (daemon.Report, error) {
-	cfg, err := newDaemon(given, p).complete(ctx, given)
+	d := newDaemon(given, p)
+	d.isStarting = true
+	cfg, err := d.complete(ctx, given)
 	if err != nil {
 		return nil, err
 	}
@@ -72,8 +76,8 @@ func CheckSettings(ctx context.Context, given Config, p daemon.Process) (daemon.
 
 // Check runs, once, the checks that an agent with this configuration runs before it arms. It needs
 // no agent and may run beside one. It stops nothing and locks nothing. It writes only the probe's
-// scratch register and, for a moment, scratch directories in the data directory. An error means
-// that the configuration is wrong or that ctx has ended.
+// scratch register and, for a moment, scratch directories in the data directory and an object
+// beside the backups. An error means that the configuration is wrong or that ctx has ended.
 func Check(ctx context.Context, cfg Config) (r Report, err error) {
 	a, err := New(cfg)
 	if err != nil {
@@ -108,7 +112,12 @@ func Check(ctx context.Context, cfg Config) (r Report, err error) {
 	r = Report{DataDir: cfg.DataDir, Arbiter: cfg.ArbiterName, Checks: preflight.Run(&f),
 		Taken:             append([]etcdsettings.Setting{}, cfg.Inherited.Taken...),
 		LeastClaimAfterMS: preflight.LeastClaimAfter(&f).Milliseconds(),
+		HasRecord:         f.Arbiter.Record != "",
 		OtherAgent:        a.otherAgent(ctx, &f)}
+	if cfg.Backup.Store != nil {
+		a.cfg().Progress("the store of the backups")
+		r.Checks = append(r.Checks, keeper.Try(ctx, cfg.Backup.Store))
+	}
 	r.OK = r.Err() == nil
 	return r, ctx.Err()
 }

@@ -73,6 +73,13 @@ type Backup struct {
 	CopyLagMS int64  `json:"copy_lag_ms,omitempty"` // only in /health
 	Problem   string `json:"problem,omitempty"`
 	Remedy    string `json:"remedy,omitempty"`
+
+	// These are the settings, which a new installation at the other member takes.
+	URL        string `json:"url"`
+	AtArbiter  bool   `json:"at_arbiter,omitempty"` // URL is the record's
+	IntervalMS int64  `json:"interval_ms"`
+	Keep       int    `json:"keep"`
+	Rate       uint64 `json:"rate"`
 }
 
 // Notifications says which URLs an agent has, and whether its messages arrive.
@@ -184,7 +191,7 @@ func outdated(old, now Report, withDetails bool) bool {
 		old.Paused != now.Paused || old.Drain != now.Drain || old.LostWrites != now.LostWrites ||
 		old.Impaired != now.Impaired || old.ClaimWaitMS != now.ClaimWaitMS ||
 		old.ClaimAfterMS != now.ClaimAfterMS ||
-		!reflect.DeepEqual(old.Offer, now.Offer) ||
+		!reflect.DeepEqual(old.Offer, now.Offer) || !reflect.DeepEqual(old.Backup, now.Backup) ||
 		!reflect.DeepEqual(old.Notifications, now.Notifications) ||
 		old.Stuck.Is() != now.Stuck.Is() || !slices.EqualFunc(old.Checks, now.Checks, same)
 }

@@ -12,7 +12,8 @@
 //
 // TestPackage installs the package by the manual's commands, fails over, and removes it.
 // TestRoutine is a table of what administrators do to a pair, in both modes. TestRemedies repairs
-// each combination of lost parts only by what twok prints.
+// each combination of lost parts only by what twok prints. TestPackageUpgradeExportsNothing has the
+// installer's choice of backups beside the last release.
 //
 // # grow_*_test.go
 //

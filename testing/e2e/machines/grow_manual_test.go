@@ -80,7 +80,8 @@ func TestGrowReadme(t *testing.T) {
 	if join.command != printed("pair join") {
 		t.Errorf("README does not have the command that is printed: %s", join.command)
 	}
-	proxy := w.accept(w.b, join, "", 0, "The pair is protected")
+	proxy := w.accept(w.b, join, "", 0, "The pair is protected", saveTheKey)
+	backsUp(w.third, w.a, w.b)
 	w.useIssued(w.b)
 	w.startWriter()
 

@@ -24,13 +24,15 @@ func (p *pair) isProtected() {
 
 // newMachine takes all of twok and all of etcd's data from a.
 func (p *pair) newMachine() {
+	const backup = "--backup https://arbiter.example:7379/my-pair"
 	m := p.a
 	p.systemctl(m, "stop")
 	m.Run("twok service remove agent --yes --purge; find " + m.dataDir + " -mindepth 1 -delete")
 	m.Says(p.pasting(strings.ReplaceAll(p.printed("replace-machine", "--skip-check --wait 0"), "/var/lib/etcd", m.dataDir)),
-		0, "The pair accepts writes")
-	p.install(m, "--hold-down 0")
+		0, "The pair accepts writes", "backups stay off", backup)
+	p.install(m, "--hold-down 0 "+backup)
 	p.isProtected()
+	backsUp(p.third, p.a.Machine, p.b.Machine)
 }
 
 func (p *pair) newCredentials() {

@@ -45,8 +45,9 @@ func TestFormerArbiter(t *testing.T) {
 	p.until(p.b.Name, "waits as a learner", func(st agent.Status) bool {
 		return st.Role == "catching-up" && st.Reason == "record-elsewhere"
 	})
-	p.b.Says(joinNew, 0)
+	p.b.Says(joinNew, 0, "the backups follow the record")
 	p.armed()
+	backsUp(p.a.Machine, p.a.Machine, p.b.Machine)
 
 	p.b.Says("rm /etc/twok/former-arbiter-token; twok service install agent", 0, "runs: armed")
 	p.b.Says("twok service install agent --former-arbiter '' && ! grep -ri former /etc/twok && ! ls /etc/twok/former*", 0)

@@ -27,6 +27,7 @@ func TestPackage(t *testing.T) {
 			w.installAgents(atMembers[2])
 		})
 	})
+	backsUp(w.third, w.a.Machine, w.b.Machine)
 	w.dailyCommands()
 	w.repeatArbiter()
 	hook := w.installURLs()
@@ -42,6 +43,7 @@ func TestPackage(t *testing.T) {
 	w.supervise()
 	w.journalHasTakeover(w.a, "twok-etcd")
 	hook.Await(t, "took-over", "a")
+	backsUp(w.third, w.a.Machine, w.b.Machine)
 	w.removeAll()
 }
 
@@ -122,12 +124,12 @@ func (w *installation) refusals(atMembers string) {
 
 func (w *installation) installAgents(commands string) {
 	order := w.leaderLast()
-	order[0].Says(w.pasting(commands), 0, "Install the agent on the other member")
+	order[0].Says(w.pasting(commands), 0, "Install the agent on the other member", saveTheKey)
 	order[1].Says(`umask 077; mkdir -p /etc/twok # by the files, as before the join token
 		scp arbiter.example:/etc/twok-arbiter/ca.pem /etc/twok/arbiter-ca.crt
 		scp arbiter.example:/etc/twok-arbiter/token /etc/twok/arbiter-token
 		twok service install agent --arbiter https://arbiter.example:7379/my-pair`,
-		0, "twok-agent.service runs: armed")
+		0, "twok-agent.service runs: armed", saveTheKey)
 	w.armed()
 	for _, m := range w.members() {
 		m.Says("stat -c '%n %a %U' /etc/twok/*; systemctl is-enabled twok-agent; "+

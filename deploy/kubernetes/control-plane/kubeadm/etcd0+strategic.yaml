@@ -1,7 +1,7 @@
 # twok for the etcd of a control plane of two nodes: the first of two patches for kubeadm. The agent
 # runs etcd in etcd's own container, with the command that kubeadm made. docs/pods.md has the
 # steps. Set the image, and the variables of your arbiter. The settings and secrets are files in
-# /etc/twok.
+# /etc/twok. A file settings/backup with the same URL as settings/arbiter turns backups on.
 #
 # THE ARBITER MUST NOT DEPEND ON THIS CLUSTER: without its etcd this cluster answers nothing.
 apiVersion: v1

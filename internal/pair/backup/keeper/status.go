@@ -11,6 +11,7 @@ import (
 	"twok/internal/pair/agentreport"
 	"twok/internal/pair/backup"
 	"twok/internal/pair/backup/objects"
+	"twok/internal/redact"
 	"twok/internal/ui"
 )
 
@@ -60,7 +61,8 @@ func (k *Keeper) Status() agentreport.Backup {
 	v := k.look()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	b := agentreport.Backup{SnapshotAt: v.last.Time.UTC()}
+	b := agentreport.Backup{SnapshotAt: v.last.Time.UTC(), URL: redact.URLs(k.URL),
+		IntervalMS: k.Interval.Milliseconds(), Keep: k.Keep, Rate: k.Rate}
 	if k.key != nil {
 		b.Key = k.key.ID()
 	}
