@@ -44,7 +44,7 @@ var severities = map[Event]Severity{
 	NoWrites: Critical, LostWrites: Critical, FenceFailed: Critical,
 	TookOver: Warning, Unprotected: Warning, CredentialExpires: Warning, NodeLost: Warning,
 	NodeFenced: Warning, WritesResumed: Info, Protected: Info, NodeStopped: Info, NodeBack: Info,
-	Test: Info,
+	Test: Info, BackupsFail: Warning, BackupsWork: Info,
 }
 
 // Severity is the same for all messages of an event.

@@ -3,10 +3,14 @@ package news
 import (
 	"testing"
 
+	"twok/internal/notify"
 	"twok/internal/pair/agentreport"
 )
 
 func TestBackups(t *testing.T) {
+	if notify.BackupsFail.Severity() != notify.Warning || notify.BackupsWork.Severity() != notify.Info {
+		t.Error("the events lack their severity")
+	}
 	work := func(v *View) { v.Own.Backup = &agentreport.Backup{} }
 	fail := func(v *View) { v.Own.Backup = &agentreport.Backup{Problem: "full"} }
 	follows := func(v *View) { v.Own.Role = "following" }

@@ -48,6 +48,7 @@ func destroySurvivor(ctx context.Context, s *Stage) error {
 	}
 	return do(ctx,
 		func(ctx context.Context) error { return waitForBackupKey(ctx, loser) },
+		func(ctx context.Context) error { return waitForBackupKey(ctx, survivor) },
 		func(context.Context) error { return s.Kill(s.Target) }, s.WaitForResume, s.WaitForConfirmation,
 		withUsers(s.Other(), func(ctx context.Context, c *clientv3.Client) error {
 			_, err := c.UserAdd(ctx, "added-alone", "a password")
