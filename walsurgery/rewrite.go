@@ -281,7 +281,8 @@ func stage(walDir, staging string, c copier) (err error) {
 	if src.snapshot().Index < c.snapshot {
 		return unexpected("the log has no snapshot at %d", c.snapshot)
 	}
-	return verifyCopy(src, staging, c.newID)
+	return verifyCopy(src, staging,
+		Metadata{MemberID: c.newID, ClusterID: cmp.Or(c.cluster, src.meta.ClusterID)})
 }
 
 // checkSource reads the log that is being copied, and what lies behind its end.
@@ -296,6 +297,7 @@ func checkSource(src *scan) (err error) {
 // copier copies frames from the old log to the new one, with a CRC for each.
 type copier struct {
 	newID    uint64
+	cluster  uint64 // zero: it stays
 	snapshot uint64 // segments that end before this index are left out
 	raw      bool   // newID is the log's own ID, so frames are copied as they are
 	step     string // hit after each segment
@@ -390,6 +392,9 @@ func (c *copier) frame(fr frame, before uint32) ([]byte, error) {
 			return nil, unexpected("metadata is encoded in a way that cannot be reproduced")
 		}
 		m.NodeID = proto.Uint64(c.newID)
+		if c.cluster != 0 {
+			m.ClusterID = proto.Uint64(c.cluster)
+		}
 		data, err = proto.Marshal(&m)
 		if err != nil {
 			return nil, err
@@ -403,16 +408,16 @@ func (c *copier) frame(fr frame, before uint32) ([]byte, error) {
 }
 
 // verifyCopy reads the copy from disk, with this package's reader and with etcd's at the same time.
-func verifyCopy(src *scan, staging string, newID uint64) error {
+func verifyCopy(src *scan, staging string, want Metadata) error {
 	etcds := make(chan error, 1)
 	go func() { etcds <- verifyAsEtcd(src, staging) }()
-	ours := compareCopy(src, staging, newID)
+	ours := compareCopy(src, staging, want)
 	return cmp.Or(ours, <-etcds)
 }
 
 // compareCopy compares the copy with the source: the same entries by position, kind and content,
 // the same hard state and snapshot records, the same end.
-func compareCopy(src *scan, staging string, newID uint64) error {
+func compareCopy(src *scan, staging string, want Metadata) error {
 	fail := func(what string) error {
 		return fmt.Errorf("verify the copy %s: %w", staging, corrupt("%s differs", what))
 	}
@@ -426,7 +431,7 @@ func compareCopy(src *scan, staging string, newID uint64) error {
 			slices.Equal(a.voters, b.voters) && slices.Equal(a.learners, b.learners)
 	}
 	switch {
-	case dst.meta != Metadata{MemberID: newID, ClusterID: src.meta.ClusterID}:
+	case dst.meta != want:
 		return fail("metadata")
 	case dst.torn != nil:
 		return fail("the end")

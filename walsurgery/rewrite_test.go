@@ -40,9 +40,9 @@ func TestVerifyCopy(t *testing.T) {
 	src, err := scanDir(write(-1))
 	must(t, err)
 	defer src.close()
-	must(t, verifyCopy(src, write(-1), src.meta.MemberID))
+	must(t, verifyCopy(src, write(-1), src.meta))
 	for i := range sizes {
-		if err := verifyCopy(src, write(i), src.meta.MemberID); !errors.Is(err, ErrCorrupt) {
+		if err := verifyCopy(src, write(i), src.meta); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("entry number %d differs: %v", i, err)
 		}
 	}
