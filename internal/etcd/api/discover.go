@@ -15,19 +15,20 @@ import (
 
 // Answer is what one client URL said.
 type Answer struct {
-	URL     string
-	Member  uint64 // its member ID; zero if it did not answer
-	Cluster uint64
-	Name    string // by its own list
-	Leader  uint64
-	Learner bool
-	Term    uint64
-	Commit  uint64   // the commit index as it knows it
-	Applied uint64   // how much of that it has applied
-	Version string   // of its etcd
-	Members []Member // its own list; a learner shows none
-	Errors  []string // the alarms and errors that it reports, but for a missing leader
-	Err     error    // it did not answer
+	URL      string
+	Member   uint64 // its member ID; zero if it did not answer
+	Cluster  uint64
+	Name     string // by its own list
+	Leader   uint64
+	Learner  bool
+	Term     uint64
+	Commit   uint64 // the commit index as it knows it
+	Applied  uint64 // how much of that it has applied
+	Revision int64
+	Version  string   // of its etcd
+	Members  []Member // its own list; a learner shows none
+	Errors   []string // the alarms and errors that it reports, but for a missing leader
+	Err      error    // it did not answer
 
 	RoundTrip time.Duration // of the question for its list; zero: it showed none
 }
@@ -70,6 +71,7 @@ func queryMember(ctx context.Context, d *Dialer, url string, timeout time.Durati
 	s.Term = st.RaftTerm
 	s.Commit = st.RaftIndex
 	s.Applied = st.RaftAppliedIndex
+	s.Revision = st.Header.Revision
 	s.Version = st.Version
 	s.Errors = slices.DeleteFunc(st.Errors, func(e string) bool {
 		return e == rpctypes.ErrNoLeader.Error()

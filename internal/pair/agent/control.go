@@ -54,6 +54,11 @@ func (a *Agent) serveControl(ctx context.Context, dir fs.FileInfo) {
 		_ = json.NewEncoder(w).Encode(control.AnswerOf(out, err)) // it fails if the command has gone
 	})
 	mux.HandleFunc("POST "+control.BackupRoute, a.serveBackup)
+	mux.HandleFunc("POST "+control.MemberRoute, func(w http.ResponseWriter, _ *http.Request) {
+		st := a.Status()
+		_ = json.NewEncoder(w).Encode(control.Member{ID: st.MemberID, Generation: st.Generation,
+			IsFenced: st.Phase() == failover.Fenced, Site: a.stateFile.Site()}) // as above
+	})
 	srv := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second}
 	defer context.AfterFunc(ctx, func() { srv.Close() })()
 	for failures := 0; ctx.Err() == nil; failures++ {

@@ -148,3 +148,9 @@ func Named(items []Item, name string) []Item {
 	}
 	return Select(OfPair(items[i:], items[i].Pair), func(it Item) bool { return it.Folder == Log })
 }
+
+// IsID says whether a text has the form of [Item.ID].
+func IsID(text string) bool {
+	_, err := time.Parse(timeFormat, text)
+	return err == nil
+}

@@ -24,6 +24,7 @@ const (
 	HandOverRoute   = "/hand-over"
 	AllowStartRoute = "/allow-start"
 	BackupRoute     = "/backup"
+	MemberRoute     = "/member"
 )
 
 // AnnounceStart tells the agent that etcd is about to start, and returns when etcd may be run. If

@@ -1,5 +1,5 @@
-// Package control connects twok hand-over, announce-start, await-rejoin, allow-start and backup now
-// to their agent.
+// Package control connects twok hand-over, announce-start, await-rejoin, allow-start, backup now
+// and restore to their agent.
 //
 //	out, err := control.HandOver(ctx, dataDir, control.HandOverRequest{Wait: wait, Timeout: timeout})
 //

@@ -70,6 +70,8 @@ type Case struct {
 	// note is a sign of life, so this is only for an operator who overrides those.
 	IgnoreNotes bool
 	WithoutCopy bool // see IsWithoutCopy
+	// Above is a generation that the order has to exceed, like the record's own.
+	Above uint64
 	// Copy is the last object that the member's agent will recover, and CopyText says what is known
 	// of the copy if that is zero. Both are empty without backups.
 	Copy     backup.Item

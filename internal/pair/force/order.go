@@ -62,7 +62,9 @@ func (c Case) newOrder(by string) arbiter.Record {
 		reason += fmt.Sprintf(", index %d", ref)
 	}
 	stamp := failover.Stamp{Nonce: arbiter.NewNonce(), Now: time.Now().UnixMilli()}
-	return failover.Force(c.Record, c.Member, by, reason, stamp)
+	last := c.Record
+	last.Generation = max(last.Generation, c.Above)
+	return failover.Force(last, c.Member, by, reason, stamp)
 }
 
 // descendsFrom says whether the order of the operator by was stored before rec. It may have been

@@ -25,7 +25,7 @@ func RecordFor(local Local, stored []byte) (rec arbiter.Record, remade bool, err
 	if local.TokenErr != nil {
 		return rec, false, fmt.Errorf("%w: %w", ErrMember, local.TokenErr)
 	}
-	id := local.recordID()
+	id := local.RecordID()
 	if id == "" {
 		return rec, false, fmt.Errorf("%s was never bound to a record: %w", local.Dir, ErrMember)
 	}
@@ -47,9 +47,9 @@ func RecordFor(local Local, stored []byte) (rec arbiter.Record, remade bool, err
 	return next, true, nil
 }
 
-// recordID names the record of the last token in the log, or else the newest one that the agent
+// RecordID names the record of the last token in the log, or else the newest one that the agent
 // has read.
-func (l Local) recordID() string {
+func (l Local) RecordID() string {
 	var newest string
 	for id, generation := range l.Seen {
 		if cmp.Or(cmp.Compare(generation, l.Seen[newest]), cmp.Compare(id, newest)) > 0 {
@@ -62,6 +62,6 @@ func (l Local) recordID() string {
 // NeedsRemake says whether the local member's agent would refuse an order in this record of its
 // cluster, which was rolled back or has replaced the member's own one.
 func (l Local) NeedsRemake(rec arbiter.Record) bool {
-	elsewhere := l.Token.RecordID != "" && l.recordID() != rec.ID
+	elsewhere := l.Token.RecordID != "" && l.RecordID() != rec.ID
 	return elsewhere || rec.Generation+1 < max(l.Token.Generation, l.Seen[rec.ID])
 }

@@ -30,7 +30,8 @@ type Aside struct {
 // an older one may be from before a restore. The error names those that could not be read.
 func BetterAside(dataDir string, present walsurgery.Summary, rejoining bool) (Aside, error) {
 	empty := present.Last.Index == 0
-	if !empty && !rejoining {
+	isRestored := present.Snapshot.Term == 1 // see restoredAlone. Newer data are not wanted then.
+	if !empty && !rejoining || isRestored {
 		return Aside{}, nil
 	}
 	entries, err := os.ReadDir(dataDir)
