@@ -28,8 +28,8 @@ that is alone also copies its log there. On a member, these commands use the ins
 settings. "twok restore" restores a backup. See docs/backup.md.
 
 ` + stores.BackupEnvironment,
-		Subcommands: []*cli.Command{backupNowCommand(), backupListCommand(), backupKeyCommand(),
-			backupDeleteCommand()},
+		Subcommands: []*cli.Command{backupNowCommand(), backupListCommand(), backupVerifyCommand(),
+			backupKeyCommand(), backupDeleteCommand()},
 	}
 }
 

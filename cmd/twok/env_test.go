@@ -50,7 +50,9 @@ func TestEveryFlagHasItsVariable(t *testing.T) {
 			opensEtcd := name == "insecure" && (c.Name == "init" || c.Name == "join")
 			issues := c.Name == "certificate" && name != "json"
 			ofBackups := slices.Contains([]string{"without-copy", "rate", "new", "set"}, name)
-			if slices.Contains(typed, name) || ofBackups || opensEtcd || issues || taken || c.Name == demoName {
+			// TWOK_PEER_URL is where the agent dials, which need not be what etcd advertises.
+			ofRestore := c.Name == "restore" && slices.Contains([]string{"without-log", "name", "peer-url", "etcd-unit"}, name)
+			if slices.Contains(typed, name) || ofBackups || ofRestore || opensEtcd || issues || taken || c.Name == demoName {
 				want = nil
 			}
 			if !slices.Equal(s.Variables, want) {

@@ -34,7 +34,7 @@ func newReader(p *pair, pages ...string) *reader {
 		p.Must(err)
 		for _, m := range regexp.MustCompile("(?ms)^ *```sh\n(.*?)^ *```$").FindAllSubmatch(text, -1) {
 			// testing/kubernetes/kubeadm and testing/e2e/machines run the blocks that need a machine.
-			if !regexp.MustCompile(`kubectl|journalctl|twok (service|kubeadm)`).Match(m[1]) {
+			if !regexp.MustCompile(`kubectl|journalctl|twok (service|kubeadm)|restore --join`).Match(m[1]) {
 				r.blocks = append(r.blocks, string(m[1]))
 			}
 		}
@@ -124,7 +124,7 @@ func TestOperationsAsPrinted(t *testing.T) {
 	r.restore()
 	r.recordLost()
 	for _, b := range r.blocks {
-		if !r.typed[b] {
+		if !r.typed[b] && !strings.Contains(b, "twok restore") { // restore_test.go runs those
 			t.Errorf("no test runs\n%s", b)
 		}
 	}

@@ -138,6 +138,8 @@ var List = []Step{
 		Run: []string{"TWOK_ROUTINE=full " + onMachine + "-run ^TestRoutine"}},
 	{Target: "test-remedies", Tier: CheckAll, Needs: machines, Reads: Product, Make: deb,
 		Run: []string{onMachine + "-run ^TestRemedies"}},
+	{Target: "test-restore", Tier: CheckAll, Needs: machines, Make: deb,
+		Run: []string{onMachine + "-run ^TestRestore"}},
 	{Target: "test-grow-full", Tier: CheckAll, Needs: machines, Make: deb,
 		Run: []string{onMachine + "-run ^TestGrow"}},
 	// The busy machine comes last and alone, because it would starve the others.
@@ -162,7 +164,7 @@ var List = []Step{
 		Run: []string{kubeadm + "-run '^Test{part}$'"},
 		Parts: []string{"PassingFaults", "TwoSites", "KubeadmCommands", "LikeTalos", "Applications",
 			"UnseenLosses", "ApplicationsOnThreeSites", "IPv6", "WithoutKubeProxy", "Kubespray",
-			"FromLastRelease", "BesideLastRelease", "FromOneNode"}},
+			"FromLastRelease", "BesideLastRelease", "FromOneNode", "Restore"}},
 	{Target: "test-patroni", Tier: CheckAll, Needs: machines, Reads: Product, Load: Light, Make: deb,
 		Run: []string{onMachine + "-run ^TestPatroni"}},
 	{Target: "test-upgrade", Tier: CheckAll, Reads: Product, Load: Light,

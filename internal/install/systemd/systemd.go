@@ -37,6 +37,14 @@ func Start(ctx context.Context, log io.Writer, unit string) error {
 	return systemctl(ctx, log, "start", unit)
 }
 
+// StartSoon has a unit start unless it runs, and does not wait until it is ready.
+func StartSoon(ctx context.Context, log io.Writer, unit string) error {
+	if err := ResetFailed(ctx, unit); err != nil {
+		return err
+	}
+	return systemctl(ctx, log, "start", "--no-block", unit)
+}
+
 // Restart restarts a unit.
 func Restart(ctx context.Context, log io.Writer, unit string) error {
 	return systemctl(ctx, log, "restart", unit)

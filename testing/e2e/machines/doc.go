@@ -20,6 +20,10 @@
 // `twok pair` in two cities. Clients write to the first member from the moment when it can be
 // reached, and none of their writes may fail outside a failover.
 //
+// # restore_test.go
+//
+// docs/tasks/restore.md, on a pair that has grown so.
+//
 // # platforms_*_test.go
 //
 // etcd as people set it up. Each set-up lives one life. TestPlatformMatrix generates set-ups from the

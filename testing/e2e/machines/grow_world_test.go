@@ -20,15 +20,9 @@ type world struct {
 
 func newWorld(t *testing.T) *world {
 	w := &world{rig: newRig(t, network.Config{Sites: []string{"a", "b", "third"}, Links: cities(t)})}
-	boot := func(site string) *lab.Machine {
-		m := w.net.Boot(site, lab.Hardware{Disk: t.TempDir()})
-		m.Timeout = 6 * time.Minute
-		fleet.InstallPackage(m.Shell)
-		return m
-	}
-	w.a = boot("a")
-	w.b = boot("b")
-	w.third = boot("third")
+	w.a = w.boot("a")
+	w.b = w.boot("b")
+	w.third = w.boot("third")
 	w.token = fleet.InstallArbiter(w.third.Shell, fleet.ArbiterHost)
 	t.Cleanup(func() {
 		for _, m := range w.members() {
@@ -39,6 +33,13 @@ func newWorld(t *testing.T) *world {
 		}
 	})
 	return w
+}
+
+func (w *world) boot(site string) *lab.Machine {
+	m := w.net.Boot(site, lab.Hardware{Disk: w.TempDir()})
+	m.Timeout = 6 * time.Minute
+	fleet.InstallPackage(m.Shell)
+	return m
 }
 
 func (w *world) members() []*lab.Machine { return []*lab.Machine{w.a, w.b} }

@@ -61,36 +61,6 @@ func (c *cluster) replaceNode(m *lab.Machine) {
 	c.recovers("after the join")
 }
 
-// restore takes the cluster back to a snapshot, by docs/tasks/restore-kubeadm.md.
-func (c *cluster) restore() {
-	c.step("a restore")
-	printed := func(text string) string { return lab.ManualCommands(c, "tasks/restore-kubeadm.md", text) }
-	c.kubectl("create configmap saved")
-	c.savedAt = time.Now()
-	c.a.Run(strings.ReplaceAll(lab.ManualCommands(c, "backup.md", "exec etcd-NODE"), "NODE", "a"))
-	c.a.Run("mv /var/lib/etcd/snapshot.db /var/lib; cp /var/lib/snapshot.db /run/volume")
-	c.b.Run("mv /run/volume/snapshot.db /var/lib")
-	c.kubectl("create configmap not-saved")
-	addresses := strings.NewReplacer("192.0.2.1:2380", c.address(c.a, "2380"),
-		"192.0.2.2:2380", c.address(c.b, "2380"), "BUMP", lastLine(c.a.Run(printed("arbiter bump-revision"))))
-	for _, step := range []string{"systemctl stop twok-agent", "ctr -n k8s.io run", "systemctl start twok-agent"} {
-		for _, m := range c.controlPlane {
-			m.Says(addresses.Replace(printed(step)), 0)
-		}
-	}
-	since := time.Now()
-	c.restoredAt = since
-	c.kubectl("create configmap restored") // while the old record is still there
-	c.Logf("FIGURE the restored API takes writes after %v", time.Since(since).Round(time.Second))
-	if names := c.kubectl("get configmaps -o name"); !strings.Contains(names, "/saved") ||
-		strings.Contains(names, "not-saved") {
-		c.Errorf("after the restore there are\n%s", names)
-	}
-	c.a.Says(lab.Pasting("my-pair", printed("arbiter forget")), 0, "the record is retired")
-	c.protected()
-	c.works(time.Now(), c.members...)
-}
-
 // grow joins a third control-plane node, whose kube-proxy must work before it has twok.
 func (c *cluster) grow() {
 	c.c = c.boot("c", currentRelease)
