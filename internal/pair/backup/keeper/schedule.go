@@ -14,6 +14,8 @@ type Standing struct {
 	Alone      bool
 	HasLearner bool
 	SeesRecord bool // the last read of the record has succeeded
+	// ForcedAt is the generation of the last forced claim. Older snapshots are of another history.
+	ForcedAt uint64
 }
 
 // StandingOf reads that from the core. A clone that was given another arbiter has the token of the
@@ -25,11 +27,17 @@ func StandingOf(s *failover.State) Standing {
 	if !isSurvivor && !isBound || !isKnown || s.Rec.ID == "" || s.Rec.ClusterID != s.Obs.Cluster {
 		return Standing{}
 	}
+	var forcedAt uint64
+	for _, h := range s.Rec.History {
+		if h.Forced {
+			forcedAt = min(h.First+1, h.Last) // the first generation is the order's
+		}
+	}
 	return Standing{
 		Origin: backup.Origin{Pair: backup.PairOf(s.Rec.ID), Generation: s.Rec.Generation,
 			Member: s.Obs.Member},
 		Leader: s.Obs.Leader, Alone: isSurvivor, HasLearner: s.Obs.Voters.Learners > 0,
-		SeesRecord: s.RecStatus == failover.Readable,
+		SeesRecord: s.RecStatus == failover.Readable, ForcedAt: forcedAt,
 	}
 }
 
@@ -74,7 +82,7 @@ func (v view) isDue() bool {
 		isOfEarlierClaim := v.last.Generation < v.Generation && v.now.Sub(v.aloneSince) >= aloneAfter
 		return v.needsBase || isOfEarlierClaim || v.age() >= min(v.interval, aloneInterval)
 	case v.Leader == v.Member:
-		return v.age() >= v.interval
+		return v.age() >= v.interval || v.last.Generation < v.ForcedAt
 	}
 	return v.age() >= v.interval*3/2
 }
