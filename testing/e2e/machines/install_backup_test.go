@@ -48,8 +48,7 @@ func TestPackageUpgradeExportsNothing(t *testing.T) {
 		m.Run("dpkg -i released.deb")
 	}
 	const install = "twok service install agent"
-	w.third.Run(atThird[2])
-	join := w.pasting(install + " --join")
+	join := lab.Pasting(w.third.Run(strings.TrimSpace(atThird[2])+" 2>&1 | tail -n 1"), install+" --join")
 	anew := func(m member, says ...string) {
 		w.armed()
 		m.Run("twok service remove agent --purge")
