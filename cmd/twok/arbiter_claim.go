@@ -71,7 +71,8 @@ Exit codes:
 41     the member is unknown or ambiguous or of another cluster, or the record is retired
 42     not confirmed
 43     the claim was ordered, but has not been carried out yet
-44     the copy of the log cannot be used; see --without-copy`,
+44     the copy of the log cannot be used; see --without-copy
+45     the member is the leader, but has not applied the whole copy`,
 	})
 }
 
@@ -215,6 +216,9 @@ func (o *claimOptions) run(c *cli.Context) error {
 	out.Generation = order.Generation
 	out.Clients = clientsToRestart
 	err = o.await(ctx, reg, order, progress, &out)
+	if out.Leads {
+		err = o.confirmCopy(cs.Copy, &out)
+	}
 	if !out.Void {
 		fmt.Fprintln(progress, clientsToRestart)
 	}

@@ -144,6 +144,9 @@ func TestCopyThatCannotBeUsed(t *testing.T) {
 
 		p.Must(os.Rename(p.store, p.store+".away"))
 		refused("an absent store", p.store)
+		p.Must(os.Mkdir(p.store, 0o700))
+		refused("an empty mount point", "no backup of this pair")
+		p.Must(os.Remove(p.store))
 		p.Must(os.Rename(p.store+".away", p.store))
 
 		keyFile, saved := filepath.Join(p.Site(loser).DataDir, backup.KeyFile), filepath.Join(t.TempDir(), "key")
@@ -195,6 +198,49 @@ func TestCopyIsGivenUpOnlyByOrder(t *testing.T) {
 		p.forceWithCopy(0, loser, "--without-copy")
 		if lost := writes.survives(loser); int64(lost) != writes.w.Acked() {
 			t.Errorf("%d of %d writes are lost", lost, writes.w.Acked())
+		}
+	})
+}
+
+// The command does not report success for a copy that the member's agent has not applied.
+func TestCopyThatTheAgentDoesNotSee(t *testing.T) {
+	long(t)
+	on(t, "3.7", func(t *testing.T, minor string) {
+		p := startBackedUp(t, minor, external)
+		survivor, loser, writes := p.aloneWithWrites()
+		writes.end()
+		p.destroy(survivor)
+		p.Site(loser).StopAgent()
+		p.Site(loser).AgentFlags("--backup", "")
+		p.Must(p.Site(loser).StartAgent())
+		if out := p.forceWithCopy(45, loser); !strings.Contains(out, "has not applied the copy") {
+			t.Errorf("the command shows\n%s", out)
+		}
+	})
+}
+
+// A survivor notices that its copy has lost a part, and gives it a new base.
+func TestCopyGetsOverALostSegment(t *testing.T) {
+	long(t)
+	on(t, "3.6", func(t *testing.T, minor string) {
+		p := startBackedUp(t, minor, withAgentFlags("--backup-interval", "10m"), external)
+		survivor, loser, writes := p.aloneWithWrites()
+		p.backup(0, survivor, "now")
+		for range 3 {
+			writes.more(20)
+			p.copied(survivor)
+		}
+		writes.end()
+		p.copied(survivor)
+		segments, snapshots := p.items(backup.Log), len(p.items(backup.Snapshots))
+		p.Must(os.Remove(p.path(segments[len(segments)-2])))
+		p.Site(survivor).StopAgent() // a new agent lists the store at once
+		p.Must(p.Site(survivor).StartAgent())
+		lab.Until(p, "there is a new snapshot", func() bool { return len(p.items(backup.Snapshots)) > snapshots })
+		p.destroy(survivor)
+		p.forceWithCopy(0, loser)
+		if lost := writes.survives(loser); lost != 0 {
+			t.Errorf("%d writes are lost", lost)
 		}
 	})
 }

@@ -107,6 +107,9 @@ func Survive(ctx context.Context, cfg Config, dryRun bool) (res Survival, err er
 			if err := x.checkSpaceFor(act); err != nil {
 				return res, &RefusedError{failover.DiskFull, err}
 			}
+			if err := x.refuseUnseenCopy(act.Record); err != nil {
+				return res, err
+			}
 			res.Plan, err = x.plan(failover.AppendFor(s.Data, act.Record))
 			if err != nil || dryRun {
 				return res, err

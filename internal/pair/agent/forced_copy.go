@@ -2,11 +2,13 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 
 	"go.uber.org/zap"
 
+	"twok/arbiter"
 	"twok/internal/pair/backup"
 	"twok/internal/pair/backup/logcopy"
 	"twok/internal/pair/bump"
@@ -33,6 +35,10 @@ func (x *executor) copyForClaim(ctx context.Context) (bump.Recovery, error) {
 	}
 	own := &logcopy.Member{DataDir: cfg.DataDir, Log: x.section.log, Data: data}
 	plan, err := own.Plan(ctx, repo, rec.ID)
+	if errors.Is(err, logcopy.ErrEmpty) { // as with a new server; the command has asked about that
+		x.log.Warn("the claim goes without a copy of the newer writes", zap.Error(err))
+		return nil, nil
+	}
 	if err != nil || len(plan.Items()) == 0 {
 		return nil, copyError(err)
 	}
@@ -56,4 +62,15 @@ func copyError(err error) error {
 	}
 	return fmt.Errorf("the copy of the newer writes cannot be applied: %w; to go without it, force "+
 		"the claim again with --without-copy --override-live-survivor", err)
+}
+
+// refuseUnseenCopy is for a claim by hand, which does not get the agent's settings.
+func (x *executor) refuseUnseenCopy(claim arbiter.Record) error {
+	keys, err := backup.StoredKeys(x.cfg().DataDir)
+	hadBackups := err != nil || len(keys) > 0
+	if !claim.Forced || force.IsWithoutCopy(claim) || x.cfg().Backup.Store != nil || !hadBackups {
+		return nil
+	}
+	return errors.New("this member has made backups, which may have newer writes: pass --backup, " +
+		"or force the claim again with --without-copy")
 }

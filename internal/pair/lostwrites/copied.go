@@ -6,9 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/protobuf/proto"
 
 	"twok/internal/pair/backup"
 	"twok/internal/pair/bump"
@@ -62,18 +60,7 @@ func bumpsIn(memberDir string) (bump.History, error) {
 	if err != nil {
 		return nil, err
 	}
-	var last []byte
-	err = db.Revisions(func(_ member.Revision, e member.Element) (bool, error) {
-		value, err := e.Value()
-		var kv mvccpb.KeyValue
-		if err == nil {
-			err = proto.Unmarshal(value, &kv)
-		}
-		if string(kv.Key) == bump.Key {
-			last = kv.Value
-		}
-		return false, err
-	})
+	last, err := db.Value(bump.Key)
 	if err := errors.Join(err, db.Close()); err != nil || last == nil {
 		return nil, err
 	}

@@ -43,8 +43,8 @@ type Keeper struct {
 	key  *backup.Key // nil: this member lacks the pair's key
 	view view
 	// copiedAt is when the member's database last was as the copy of the log has it.
-	copiedAt                  time.Time
-	keyErr, storeErr, copyErr failure
+	copiedAt                             time.Time
+	keyErr, storeErr, expireErr, copyErr failure
 }
 
 // Run returns some time after ctx has ended, or never if a directory's mount hangs.
@@ -75,6 +75,9 @@ func (k *Keeper) look() view {
 	}
 	if !v.HasLearner {
 		v.learnerSince = v.now
+	}
+	if !v.LacksRecord {
+		v.lacksSince = v.now
 	}
 	v.Standing = standing
 	v.needsBase = v.needsBase && v.Alone
@@ -118,9 +121,9 @@ func (k *Keeper) shareKey(ctx context.Context) {
 		cancel()
 		k.update(func() {
 			k.keyErr.note(k.Log, err)
+			wait = 2 * time.Second
 			if err == nil {
 				k.key = &key
-				wait = 2 * time.Second
 			} else if errors.Is(err, backup.ErrNoKey) { // any other error leaves the key as good as it was
 				k.key = nil
 				wait = poll
@@ -159,7 +162,7 @@ func (k *Keeper) copyWhileAlone(ctx context.Context, origin backup.Origin) {
 			return
 		}
 		k.update(func() {
-			k.view.needsBase = errors.Is(err, logcopy.ErrNoBase)
+			k.view.needsBase = k.view.needsBase || errors.Is(err, logcopy.ErrNoBase)
 			k.copyErr.note(k.Log, err)
 			if err == nil {
 				k.copiedAt = begin

@@ -7,7 +7,8 @@ import (
 	"twok/internal/pair/failover"
 )
 
-// Standing is what a keeper knows of its member. It is zero unless the member may write backups.
+// Standing is what a keeper knows of its member. It has no Origin unless the member may write
+// backups.
 type Standing struct {
 	backup.Origin
 	Leader     uint64
@@ -16,6 +17,8 @@ type Standing struct {
 	SeesRecord bool // the last read of the record has succeeded
 	// ForcedAt is the generation of the last forced claim. Older snapshots are of another history.
 	ForcedAt uint64
+	// LacksRecord says that the member accepts writes, and only the record keeps it from backups.
+	LacksRecord bool
 }
 
 // StandingOf reads that from the core. A clone that was given another arbiter has the token of the
@@ -25,7 +28,7 @@ func StandingOf(s *failover.State) Standing {
 	isBound := s.Phase.InPair() && s.Obs.Token.RecordID == s.Rec.ID && s.Lacks != failover.Clone
 	isKnown := s.RecStatus == failover.Readable || s.RecStatus == failover.Unavailable
 	if !isSurvivor && !isBound || !isKnown || s.Rec.ID == "" || s.Rec.ClusterID != s.Obs.Cluster {
-		return Standing{}
+		return Standing{LacksRecord: s.Phase.HasLeader() && !s.IsSingle()}
 	}
 	var forcedAt uint64
 	for _, h := range s.Rec.History {
@@ -60,8 +63,8 @@ type view struct {
 	interval time.Duration
 	last     backup.Item // the pair's newest whole snapshot, or zero
 	// Each of these is the last moment at which the member was otherwise.
-	servesSince, aloneSince, learnerSince time.Time
-	needsBase                             bool // the copy of the log waits for a snapshot
+	servesSince, aloneSince, learnerSince, lacksSince time.Time
+	needsBase                                         bool // the copy of the log waits for a snapshot
 }
 
 // age is that of the last snapshot. One from the future shows a wrong clock, and counts as old.

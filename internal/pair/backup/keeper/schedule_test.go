@@ -71,8 +71,9 @@ func TestStandingOf(t *testing.T) {
 	} {
 		s := &failover.State{Phase: failover.Following, RecStatus: failover.Readable}
 		s.Rec.ID, s.Obs.Token.RecordID, s.Obs.Member = "r", "r", 1
+		s.Obs.Token.Present = true
 		c.change(s)
-		if got := StandingOf(s); got.serves() != c.serves {
+		if got := StandingOf(s); got.serves() != c.serves || got.LacksRecord != (!c.serves && s.Phase.HasLeader()) {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}

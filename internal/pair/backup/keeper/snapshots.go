@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"go.uber.org/zap"
 
 	"twok/internal/clock"
 	"twok/internal/pair/backup"
+	"twok/internal/pair/backup/logcopy"
+	"twok/internal/pair/backup/objects"
 )
 
 const (
@@ -32,9 +33,11 @@ func (k *Keeper) keepSchedule(ctx context.Context) {
 		}
 		listAt = v.now.Add(min(listInterval, k.Interval/4))
 		listedAs = v.Standing
-		_, err := k.round(ctx, rate, view.isDue)
+		// At the lowest rate the upload is not what the arbiter suffers from, and has to end some time.
+		_, err := k.round(ctx, attempt{rate: rate, yieldsToRecord: rate > k.Rate/8})
 		switch {
 		case errors.Is(err, errDisturbed): // the upload itself may have been the cause
+			k.Log.Info("a snapshot is put off", zap.Error(err))
 			rate = max(rate/2, k.Rate/8)
 			retryAt = time.Now().Add(min(k.Interval/4, 10*time.Second))
 		case errors.Is(err, backup.ErrNoKey): // shareKey reports that
@@ -44,7 +47,7 @@ func (k *Keeper) keepSchedule(ctx context.Context) {
 				k.storeErr.note(k.Log, err)
 				if err != nil {
 					listAt = time.Time{}
-					retryAt = time.Now().Add(min(max(time.Since(k.storeErr.since), leastRetry), listInterval))
+					retryAt = time.Now().Add(k.retryAfter(err, time.Since(k.storeErr.since)))
 				} else if k.view.last != v.last {
 					rate = min(rate+rate/4, k.Rate)
 				}
@@ -53,25 +56,47 @@ func (k *Keeper) keepSchedule(ctx context.Context) {
 	}
 }
 
+// retryAfter grows with the time for which the store has failed. It grows further for a full store,
+// because that shows only after etcd has sent its whole database.
+func (k *Keeper) retryAfter(err error, failedFor time.Duration) time.Duration {
+	if errors.Is(err, objects.ErrFull) {
+		return max(min(4*failedFor, k.Interval), leastRetry)
+	}
+	return max(min(failedFor, listInterval), leastRetry)
+}
+
+// attempt says how a snapshot is to be saved.
+type attempt struct {
+	rate           uint64
+	isWanted       bool // whether or not it is due
+	yieldsToRecord bool // it is given up if a read of the record fails
+}
+
 // SaveNow saves a snapshot whether or not one is due, at this rate.
 func (k *Keeper) SaveNow(ctx context.Context, rate uint64) (backup.Item, error) {
-	saved, err := k.round(ctx, rate, func(view) bool { return true })
+	saved, err := k.round(ctx, attempt{rate: rate, isWanted: true, yieldsToRecord: true})
 	if err == nil {
-		k.update(func() { k.storeErr = failure{} })
+		k.update(func() {
+			k.storeErr = failure{}
+			err = k.expireErr.err
+		})
 	}
 	return saved, err
 }
 
 // round lists the snapshots, and saves one if it is due by that listing.
-func (k *Keeper) round(ctx context.Context, rate uint64,
-	isDue func(view) bool) (saved backup.Item, err error) {
+func (k *Keeper) round(ctx context.Context, a attempt) (saved backup.Item, err error) {
 	k.saving.Lock()
 	defer k.saving.Unlock()
 	standing := k.look().Standing
 	if !standing.serves() {
 		return saved, errors.New("this member accepts no writes, or is not bound to a record")
 	}
-	ctx, cancel := k.while(ctx, func(s Standing) bool { return s == standing })
+	ctx, cancel := k.while(ctx, func(s Standing) bool {
+		hasLostRecord := standing.SeesRecord && !s.SeesRecord
+		s.SeesRecord = standing.SeesRecord
+		return s == standing && !(hasLostRecord && a.yieldsToRecord)
+	})
 	defer cancel()
 	defer func() {
 		if err != nil && ctx.Err() != nil {
@@ -79,13 +104,10 @@ func (k *Keeper) round(ctx context.Context, rate uint64,
 		}
 	}()
 	repo := k.repository()
-	items, err := repo.List(ctx, backup.Snapshots)
-	if err != nil {
+	if err := k.list(ctx, standing); err != nil {
 		return saved, err
 	}
-	whole := backup.WholeSnapshots(backup.OfPair(items, standing.Pair))
-	k.update(func() { k.view.last = slices.Concat([]backup.Item{{}}, whole)[len(whole)] })
-	if !isDue(k.look()) {
+	if !a.isWanted && !k.look().isDue() {
 		return saved, nil
 	}
 	from, err := k.source(standing)
@@ -93,7 +115,7 @@ func (k *Keeper) round(ctx context.Context, rate uint64,
 		return saved, err
 	}
 	begin := time.Now()
-	saved, err = repo.Save(ctx, from, backup.Limit(rate))
+	saved, err = repo.Save(ctx, from, backup.Limit(a.rate))
 	if err == nil {
 		k.update(func() {
 			k.view.last = saved
@@ -103,12 +125,36 @@ func (k *Keeper) round(ctx context.Context, rate uint64,
 			zap.Int64("revision", saved.Revision), zap.Duration("took", time.Since(begin)))
 	}
 	// Also after a failure, so that a lower --backup-keep makes room in a full store.
-	if standing.SeesRecord && ctx.Err() == nil {
-		if expireErr := k.expire(ctx, standing); err == nil && ctx.Err() == nil {
-			err = expireErr
+	if k.Standing().SeesRecord && ctx.Err() == nil {
+		if expireErr := k.expire(ctx, standing); ctx.Err() == nil {
+			k.update(func() { k.expireErr.note(k.Log, expireErr) })
 		}
 	}
 	return saved, err
+}
+
+// list finds the newest snapshot. A lone member also sees whether its log still continues that,
+// because somebody may have deleted a part.
+func (k *Keeper) list(ctx context.Context, as Standing) error {
+	folders := []backup.Folder{backup.Snapshots}
+	if as.Alone {
+		folders = append(folders, backup.Log)
+	}
+	items, err := k.repository().List(ctx, folders...)
+	if err != nil {
+		return err
+	}
+	items = backup.OfPair(items, as.Pair)
+	var last backup.Item
+	if whole := backup.WholeSnapshots(items); len(whole) > 0 {
+		last = whole[len(whole)-1]
+	}
+	isBroken := as.Alone && last.Generation == as.Generation && !logcopy.Reaches(items, last)
+	k.update(func() {
+		k.view.last = last
+		k.view.needsBase = k.view.needsBase || isBroken
+	})
+	return nil
 }
 
 func (k *Keeper) expire(ctx context.Context, by Standing) error {
@@ -118,7 +164,7 @@ func (k *Keeper) expire(ctx context.Context, by Standing) error {
 		err = repo.Delete(ctx, backup.Expired(items, by.Origin, k.Keep))
 	}
 	if err != nil {
-		return fmt.Errorf("the snapshot is saved, but older ones were not deleted: %w", err)
+		return fmt.Errorf("older backups were not deleted: %w", err)
 	}
 	return nil
 }

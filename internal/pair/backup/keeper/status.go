@@ -66,10 +66,14 @@ func (k *Keeper) Status() agentreport.Backup {
 	if k.key != nil {
 		b.Key = k.key.ID()
 	}
+	if v.LacksRecord && v.now.Sub(v.lacksSince) >= time.Minute {
+		b.Problem = "no backups are made, because this member has not read its own record"
+		b.Remedy = "follow the member's reason; " + Page
+	}
 	if !v.serves() {
 		return b
 	}
-	err := cmp.Or(k.keyErr.after(copyPatience, v.now), k.storeErr.err)
+	err := cmp.Or(k.keyErr.after(copyPatience, v.now), k.storeErr.err, k.expireErr.err)
 	if v.Alone {
 		lag := min(v.now.Sub(k.copiedAt), v.now.Sub(v.aloneSince))
 		b.CopyLagMS = lag.Milliseconds()

@@ -13,6 +13,9 @@ import (
 	"twok/walsurgery"
 )
 
+// ErrEmpty may mean that the store is another one than the survivor's, or has lost its data.
+var ErrEmpty = errors.New("the store has no backup of this pair")
+
 // Member is the data of a member that is to be forced.
 type Member struct {
 	DataDir string
@@ -21,13 +24,17 @@ type Member struct {
 }
 
 // Plan lists the backups of a record's pair, and applies [ForMember] to them. It also returns the
-// errors that the listing shows of the plan's items.
+// errors that the listing shows of the plan's items, and ErrEmpty.
 func (m Member) Plan(ctx context.Context, repo backup.Repository, recordID string) (Plan, error) {
 	items, err := repo.List(ctx, backup.Log, backup.Snapshots)
 	if err != nil {
 		return Plan{}, err
 	}
-	plan, err := ForMember(backup.OfPair(items, backup.PairOf(recordID)), m.own())
+	items = backup.OfPair(items, backup.PairOf(recordID))
+	if len(items) == 0 {
+		return Plan{}, ErrEmpty
+	}
+	plan, err := ForMember(items, m.own())
 	for _, it := range plan.Items() {
 		if err := repo.Check(it); err != nil {
 			return Plan{}, err

@@ -64,24 +64,29 @@ func ForMember(items []backup.Item, own Own) (Plan, error) {
 		return Plan{}, fmt.Errorf("this member has led alone, and so has member %x: %w", newest.Member,
 			ErrDiverged)
 	}
-	// The member's own data are the cheaper base, even if a snapshot is newer than the log.
-	tip := newestCheckpoint(segmentsOf(items))
-	joinsOwn := func(after backup.Position) bool {
-		return after.Term>>32 == own.Last.Term>>32 && (after.Index <= own.Applied || own.Has(after))
-	}
-	if chain, joins := chainTo(items, tip, joinsOwn); joins && tip.End.Compare(newest.End) >= 0 {
-		return Plan{Segments: chain}, nil
-	}
+	// The newest base needs the least of the log, and so depends on the fewest objects.
 	for _, snapshot := range slices.Backward(backup.WholeSnapshots(items)) {
-		if plan := ForSnapshot(items, snapshot); plan.End().End.Compare(newest.End) >= 0 {
-			return plan, nil
+		if snapshot.End.Compare(own.Last) > 0 && Reaches(items, snapshot) {
+			return ForSnapshot(items, snapshot), nil
 		}
 	}
-	if newest.Folder == backup.Snapshots { // it is not whole, which its reader reports
+	tip := newestCheckpoint(segmentsOf(items))
+	if tip.End.Compare(newest.End) < 0 { // a snapshot that is not whole, which its reader reports
 		return Plan{Snapshot: newest}, nil
 	}
+	chain, joins := chainTo(items, tip, func(p backup.Position) bool {
+		return p.Term>>32 == own.Last.Term>>32 && (p.Index <= own.Applied || own.Has(p))
+	})
+	if joins {
+		return Plan{Segments: chain}, nil
+	}
 	return Plan{}, fmt.Errorf("%s continues neither this member's log nor a whole snapshot: %w",
-		newest.Label(), ErrGap)
+		chain[0].Label(), ErrGap)
+}
+
+// Reaches says whether a snapshot and its chain go as far as the newest of its pair's items.
+func Reaches(items []backup.Item, snapshot backup.Item) bool {
+	return ForSnapshot(items, snapshot).End().End.Compare(newestCheckpoint(items).End) >= 0
 }
 
 // ForSnapshot plans a snapshot with the longest chain of segments that continues it.
@@ -121,7 +126,7 @@ func newestCheckpoint(items []backup.Item) backup.Item {
 	return backup.Item{}
 }
 
-// chainTo follows the segments back from tip, to the first one that joins the base.
+// chainTo follows the segments back from tip, to the first one that joins the base, or to a gap.
 func chainTo(items []backup.Item, tip backup.Item,
 	joins func(after backup.Position) bool) (chain []backup.Item, isJoined bool) {
 	byEnd := map[backup.Position]backup.Item{}
@@ -131,12 +136,10 @@ func chainTo(items []backup.Item, tip backup.Item,
 			byEnd[it.End] = it
 		}
 	}
-	for it, found := tip, tip.Folder == backup.Log; found; it, found = byEnd[it.After] {
+	for it, found := tip, tip.Folder == backup.Log; found && !isJoined; it, found = byEnd[it.After] {
 		chain = append(chain, it)
-		if joins(it.After) {
-			slices.Reverse(chain)
-			return chain, true
-		}
+		isJoined = joins(it.After)
 	}
-	return nil, false
+	slices.Reverse(chain)
+	return chain, isJoined
 }

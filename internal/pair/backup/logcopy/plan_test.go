@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"twok/internal/pair/backup"
 )
@@ -46,6 +47,7 @@ func describe(p Plan) string {
 func TestForMember(t *testing.T) {
 	unchecked := func(it *backup.Item) { it.Revision = 0 }
 	truncated := func(it *backup.Item) { it.Stored = 0 }
+	afterGap := func(it *backup.Item) { it.Time = time.Unix(0, 0) }
 	rolledBack := func(it *backup.Item) { it.After.Sum, it.End.Sum = 3, 3 }
 	forced := func(it *backup.Item) { it.Generation, it.After.Term, it.End.Term = 4, 4<<32, 4<<32 }
 	for _, c := range []struct {
@@ -63,9 +65,10 @@ func TestForMember(t *testing.T) {
 		{name: "no checkpoint at the end", items: sorted(segment(10, 25), with(segment(25, 30), unchecked)), want: "l10-25"},
 		{name: "no checkpoint in the middle", items: sorted(with(segment(10, 25), unchecked), segment(25, 30)), want: "l10-25 l25-30"},
 		{name: "a repeated upload", items: sorted(segment(10, 25), with(segment(10, 25), truncated), segment(10, 27), segment(25, 30)), want: "l10-25 l25-30"},
-		{name: "a gap", items: sorted(segment(10, 25), segment(27, 30)), err: ErrGap},
+		{name: "a gap", items: sorted(segment(10, 25), with(segment(27, 30), afterGap), segment(30, 40)), err: ErrGap},
 		{name: "a rolled-back survivor", items: sorted(segment(10, 25), with(segment(25, 30), rolledBack)), err: ErrGap},
-		{name: "the own data are cheaper", items: sorted(segment(10, 25), snapshot(27), segment(25, 30)), want: "l10-25 l25-30"},
+		{name: "a snapshot spares the older log", items: sorted(with(segment(10, 25), truncated), snapshot(27), segment(25, 30)), want: "s0-27 l25-30"},
+		{name: "one that the member has is not needed", items: sorted(segment(10, 25), snapshot(15)), want: "l10-25"},
 		{name: "the old log is expired", items: sorted(snapshot(27), segment(25, 30), segment(30, 40)), want: "s0-27 l25-30 l30-40"},
 		{name: "only a snapshot is newer", items: sorted(segment(10, 25), snapshot(50)), want: "s0-50"},
 		{name: "a damaged snapshot is not needed", items: sorted(snapshot(27), segment(25, 30), with(snapshot(35), truncated), segment(30, 40)), want: "s0-27 l25-30 l30-40"},
@@ -79,6 +82,9 @@ func TestForMember(t *testing.T) {
 		plan, err := ForMember(c.items, own)
 		if got := describe(plan); got != c.want || !errors.Is(err, c.err) {
 			t.Errorf("%s: %q, %v; want %q, %v", c.name, got, err, c.want, c.err)
+		}
+		if c.name == "a gap" && !strings.Contains(err.Error(), "log/1970") {
+			t.Errorf("the error does not name the first segment after the gap: %v", err)
 		}
 		if strings.Contains(c.name, "repeated") && !plan.Segments[0].IsWhole() {
 			t.Errorf("%s: the truncated one is chosen", c.name)

@@ -9,6 +9,7 @@ import (
 	"io"
 	"iter"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 
@@ -18,6 +19,7 @@ import (
 	"twok/internal/pair/member"
 	"twok/internal/pair/replay"
 	pairtoken "twok/internal/pair/token"
+	"twok/walsurgery"
 )
 
 // Recovered says what a database was made of.
@@ -30,8 +32,8 @@ type Recovered struct {
 	Mismatch error
 }
 
-// errMismatch means that a checkpoint shows another result than the source had.
-var errMismatch = errors.New("the checkpoint does not match")
+// errMismatch means that an entry does not have the result here that it had at the source.
+var errMismatch = errors.New("the recovery ends at the checkpoint before it")
 
 // Recover makes an empty file the database of a plan, without the hash that ends a snapshot. own is
 // nil for a plan of ForSnapshot. The file's consistent_index stays that of the base.
@@ -44,7 +46,7 @@ func Recover(ctx context.Context, repo backup.Repository, plan Plan, own *Member
 		if own != nil && plan.End().End.Compare(own.own().Last) <= 0 {
 			return Recovered{Mismatch: mismatch}, nil
 		}
-		r := &replayer{ctx: ctx, repo: repo, plan: plan}
+		r := &replayer{ctx: ctx, repo: repo, plan: plan, dir: filepath.Dir(f.Name())}
 		err := r.fill(own, f)
 		if !errors.Is(err, errMismatch) {
 			return Recovered{End: plan.End(), At: r.checkpoint, Mismatch: mismatch}, err
@@ -62,6 +64,7 @@ type replayer struct {
 	ctx  context.Context
 	repo backup.Repository
 	plan Plan
+	dir  string // of the file
 
 	copy       *replay.Copy
 	applied    backup.Position
@@ -114,6 +117,9 @@ func (r *replayer) fetchSnapshot(f *os.File) error {
 	return f.Truncate(size - sha256.Size)
 }
 
+// maxPending is how many bytes of requests are applied before they are written.
+const maxPending = 32 << 20
+
 func (r *replayer) applySegments(c *replay.Copy) error {
 	r.copy = c
 	base := r.applied
@@ -127,9 +133,17 @@ func (r *replayer) applySegments(c *replay.Copy) error {
 	if err := errors.Join(err, joins(r.plan.Segments[0].After)); err != nil {
 		return err
 	}
-	i := 0
+	var i, pending int
 	for plain, err := range r.fetchSegments() {
 		if err != nil {
+			return err
+		}
+		// etcd's code cannot get over a full disk, and would keep the file's space.
+		if pending += len(plain); pending > maxPending {
+			pending = 0
+			c.Backend.ForceCommit()
+		}
+		if err := walsurgery.SpaceFor(r.dir, replay.Space(0, int64(pending))); err != nil {
 			return err
 		}
 		segment := r.plan.Segments[i]
@@ -168,7 +182,7 @@ func (r *replayer) apply(e entry) error {
 		err = errors.New("it is a write of the v2 API")
 	}
 	if err != nil {
-		return fmt.Errorf("entry %d cannot be applied: %w", e.index, err)
+		return fmt.Errorf("entry %d cannot be applied: %w: %w", e.index, err, errMismatch)
 	}
 	if request != nil && request.ClusterMemberAttrSet == nil && request.ClusterVersionSet == nil &&
 		request.DowngradeInfoSet == nil {

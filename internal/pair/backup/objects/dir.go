@@ -74,14 +74,27 @@ func (d dir) put(ctx context.Context, name string, r io.Reader, size int64) erro
 		return err
 	}
 	defer os.Remove(f.Name()) // if that fails, a later sweep reports it
-	err = d.sweep(f)
+	root, err := os.Stat(d.root)
+	if err == nil {
+		err = errors.Join(d.sweep(f), share(f.Name(), root.Mode()&0o666))
+	}
 	if err == nil {
 		err = d.fill(f, r, size)
 	}
 	if err := cmp.Or(err, f.Close(), ctx.Err()); err != nil {
 		return err
 	}
-	return d.publish(f.Name(), d.path(name))
+	return d.publish(f.Name(), d.path(name), root.Mode())
+}
+
+// share gives a new file or folder the permissions of the directory, because the other member's
+// agent may have another user ID. Some file systems have no permissions to change.
+func share(path string, mode fs.FileMode) error {
+	err := os.Chmod(path, mode&^fs.ModeSticky)
+	if errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EPERM) {
+		return nil
+	}
+	return err
 }
 
 // sweep removes what killed processes have left. The new file tells the time, because an NFS
@@ -145,11 +158,14 @@ func checkRoom(disk syscall.Statfs_t, size, leastFree uint64) error {
 }
 
 // publish gives a whole file its name, durably.
-func (d dir) publish(partial, final string) error {
+func (d dir) publish(partial, final string, rootMode fs.FileMode) error {
 	folder := filepath.Dir(final)
 	var err error
 	for range 10 { // a Delete may remove the folder while it is empty
-		if err := os.Mkdir(folder, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		if err = os.Mkdir(folder, 0o700); err == nil {
+			err = share(folder, rootMode)
+		}
+		if err != nil && !errors.Is(err, fs.ErrExist) && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		err = os.Link(partial, final)
