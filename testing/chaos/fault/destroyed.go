@@ -21,8 +21,7 @@ import (
 
 func destroyed() []Fault {
 	plain := Fault{
-		Name:   "survivor-destroyed",
-		About:  "the survivor is destroyed under load, and the claim is forced: the copy of its log leaves exactly a prefix of the history",
+		Name: "survivor-destroyed", About: "the survivor is destroyed under load, and the claim is forced: the copy of its log leaves exactly a prefix of the history",
 		Claims: 2, Roles: bothRoles, Compacts: true, Needs: Needs{Arbiters: []string{"serve"}}, Run: destroySurvivor,
 	}
 	// A client with a simple token would have to be restarted after a forced claim.

@@ -22,11 +22,14 @@ func TestDirRemovesWhatAKillHasLeft(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	if err := os.Chmod(root, 0o770); err != nil { // shared by a group
+		t.Fatal(err)
+	}
 	s := Dir(root)
 	if err := s.Put(t.Context(), "a/b", strings.NewReader("text"), 4); err != nil {
 		t.Fatal(err)
 	}
-	if info, err := os.Stat(root + "/a/b"); err != nil || info.Mode() != 0o600 {
+	if info, err := os.Stat(root + "/a/b"); err != nil || info.Mode() != 0o660 {
 		t.Errorf("the file: %v, %v", info, err)
 	}
 	if err := s.Put(t.Context(), "a/b", strings.NewReader("more"), 4); !errors.Is(err, fs.ErrExist) {
