@@ -88,7 +88,8 @@ type Agent struct {
 
 	offer atomic.Pointer[agentreport.Offer] // nil unless the member leads alone
 
-	keeper atomic.Pointer[keeper.Keeper] // nil: no backups are made
+	keeper   atomic.Pointer[keeper.Keeper] // nil: no backups are made
+	activity activity
 }
 
 // New checks the configuration and prepares an agent; Run runs it.

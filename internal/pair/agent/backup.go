@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"sync"
 
 	"go.uber.org/zap"
 
@@ -25,7 +26,8 @@ func (a *Agent) startKeeper(ctx context.Context) {
 		return
 	}
 	k := &keeper.Keeper{Settings: cfg.Backup, DataDir: cfg.DataDir, Client: client, Log: a.log,
-		Standing: func() keeper.Standing { return a.status.Load().backupStanding }}
+		Standing: func() keeper.Standing { return a.status.Load().backupStanding },
+		OnSaving: func(is bool) { a.activity.change(cfg.OnIdle, func() { a.activity.isSaving = is }) }}
 	a.keeper.Store(k)
 	go func() {
 		k.Run(ctx)
@@ -33,6 +35,20 @@ func (a *Agent) startKeeper(ctx context.Context) {
 			a.log.Debug("failed to close the client of the backups", zap.Error(err))
 		}
 	}()
+}
+
+// activity keeps an agent from being idle while it saves a snapshot. An idle one has a single
+// processor, for which its loop would have to wait.
+type activity struct {
+	mu                   sync.Mutex
+	isLoopIdle, isSaving bool
+}
+
+func (act *activity) change(onIdle func(bool), set func()) {
+	act.mu.Lock()
+	defer act.mu.Unlock()
+	set()
+	onIdle(act.isLoopIdle && !act.isSaving)
 }
 
 // showBackup adds the backups to a status. A problem is a warning, and so disarms nobody.

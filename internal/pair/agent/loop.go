@@ -225,7 +225,8 @@ func (l *loop) setIdle(idle bool) {
 	if !changed {
 		return
 	}
-	l.agent.cfg().OnIdle(idle)
+	a := l.agent
+	a.activity.change(a.cfg().OnIdle, func() { a.activity.isLoopIdle = idle })
 	if idle {
 		l.timer.Stop()
 	} else {

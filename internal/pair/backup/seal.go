@@ -33,9 +33,14 @@ func (s *Sealer) Seal(to io.Writer, key Key, it Item, fill func(io.Writer) error
 		return err
 	}
 	if s.zstd == nil {
-		// age has the checksum. One core is enough, and the others are etcd's.
+		// age has the checksum. A snapshot is compressed while its next part arrives.
+		goroutines := 1
+		if it.Folder == Snapshots {
+			goroutines = 2
+		}
 		s.zstd, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest),
-			zstd.WithWindowSize(window), zstd.WithEncoderCRC(false), zstd.WithEncoderConcurrency(1))
+			zstd.WithWindowSize(window), zstd.WithEncoderCRC(false),
+			zstd.WithEncoderConcurrency(goroutines))
 		if err != nil {
 			return err
 		}

@@ -35,6 +35,8 @@ type Keeper struct {
 	Client   *clientv3.Client
 	Standing func() Standing
 	Log      *zap.Logger
+	// OnSaving is called when the work on a snapshot begins, and when it ends.
+	OnSaving func(bool)
 
 	// saving is held while a snapshot is saved, so that there is one at a time.
 	saving sync.Mutex

@@ -115,7 +115,9 @@ func (k *Keeper) round(ctx context.Context, a attempt) (saved backup.Item, err e
 		return saved, err
 	}
 	begin := time.Now()
+	k.OnSaving(true)
 	saved, err = repo.Save(ctx, from, backup.Limit(a.rate))
+	k.OnSaving(false)
 	if err == nil {
 		k.update(func() {
 			k.view.last = saved
