@@ -25,7 +25,7 @@ func TestTwoSites(t *testing.T) {
 	c.reboot(c.a)
 	c.backOff()
 	c.coldStart()
-	c.restore()
+	c.restore(c.saveFile)
 	c.remove(before, c.w, c.a, c.b)
 }
 

@@ -16,7 +16,7 @@ func TestRestore(t *testing.T) {
 		m.Says(c.installCommand(), 0)
 	}
 	c.protected()
-	c.restore()
+	c.restore(c.saveBackup)
 	c.restoreOnNewNodes()
 }
 
@@ -24,16 +24,28 @@ func (c *cluster) restoreCommands(text string) string {
 	return lab.ManualCommands(c, "tasks/restore.md", text)
 }
 
-// restore takes the running cluster back to a snapshot that etcdctl has saved.
-func (c *cluster) restore() {
+// saveBackup returns the ID of a new snapshot.
+func (c *cluster) saveBackup() string {
+	c.a.Eventually("twok backup now")
+	return strings.Fields(c.a.Run("twok backup list | grep ' ok$' | tail -n 1"))[0]
+}
+
+// saveFile returns the name of a snapshot that etcdctl has saved.
+func (c *cluster) saveFile() string {
+	c.a.Run(strings.ReplaceAll(lab.ManualCommands(c, "backup.md", "exec etcd-NODE"), "NODE", "a"))
+	c.a.Run("mv /var/lib/etcd/snapshot.db .")
+	return "snapshot.db"
+}
+
+// restore takes the running cluster back to a snapshot.
+func (c *cluster) restore(save func() string) {
 	c.step("a restore")
 	c.kubectl("create configmap saved")
 	c.savedAt = time.Now()
-	c.a.Run(strings.ReplaceAll(lab.ManualCommands(c, "backup.md", "exec etcd-NODE"), "NODE", "a"))
-	c.a.Run("mv /var/lib/etcd/snapshot.db .")
+	snapshot := save()
 	c.kubectl("create configmap not-saved")
 	since := time.Now()
-	command := strings.Replace(c.restoreCommands("--override-live-survivor"), "SNAPSHOT", "snapshot.db", 1)
+	command := strings.Replace(c.restoreCommands("--override-live-survivor"), "SNAPSHOT", snapshot, 1)
 	c.a.Says(lab.Pasting("restore", command), 0, "a accepts writes")
 	c.restoredAt = time.Now()
 	c.kubectl("create configmap restored")
@@ -55,7 +67,7 @@ func (c *cluster) caches(has, lacks string) {
 // restoreOnNewNodes keeps nothing of the nodes but the backup key and the certificates.
 func (c *cluster) restoreOnNewNodes() {
 	c.step("a restore on new nodes")
-	c.a.Eventually("twok backup now")
+	c.saveBackup()
 	c.kubectl("create configmap lost")
 	url := lastLine(c.a.Run(". /etc/twok/agent.env; echo $TWOK_BACKUP"))
 	c.a.Run("twok backup key >/run/volume/backup.key; cp -a /etc/kubernetes/pki kubeadm.yaml /run/volume")
@@ -72,6 +84,7 @@ func (c *cluster) restoreOnNewNodes() {
 		"run `kubeadm init --ignore-preflight-errors=DirAvailable--var-lib-etcd`")
 	c.joined(c.a, true)
 	c.kubectl("delete node b")
+	c.kubectl("wait -n kube-system --for delete pod/kube-apiserver-b")
 	install := lab.Pasting(c.joinToken, strings.Replace(c.restoreCommands("twok kubeadm install"), "URL", url, 1))
 	c.a.Says(install, 0)
 	c.b.Run("apt install ./twok_*.deb")
