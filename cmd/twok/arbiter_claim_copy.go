@@ -42,7 +42,7 @@ func (o *claimOptions) findCopy(ctx context.Context, cs *force.Case, local force
 	if err != nil {
 		return err
 	}
-	plan, err := logcopy.PlanFor(ctx, repo, cs.Record.ID, local.Dir)
+	plan, err := logcopy.PlanFor(ctx, repo, cs.Record, local.Dir)
 	if err == nil && len(plan.Items()) > 0 {
 		fmt.Fprintf(progress, "reading the copy of the newer writes: %d objects\n", len(plan.Items()))
 		err = plan.Verify(ctx, repo)

@@ -77,6 +77,19 @@ func (o *backupOptions) settings() setting.Set {
 	}
 }
 
+// useJoinToken gives a machine without an agent the URL and the credentials of twok's server.
+func (o *backupOptions) useJoinToken(c *cli.Context, join joinOptions) error {
+	read := join.source(c)
+	if read == nil {
+		return nil
+	}
+	text, err := read(c.Context)
+	if err == nil {
+		o.url, err = install.UseJoinToken(c.Context, text, o.url)
+	}
+	return err
+}
+
 // open sends nothing. dataDir may be empty.
 func (o *backupOptions) open(arbiterURL, dataDir string) (repo backup.Repository, err error) {
 	if o.url == "" {

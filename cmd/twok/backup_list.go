@@ -22,19 +22,27 @@ import (
 type storeOptions struct {
 	localOptions
 	backups backupOptions
+	join    joinOptions
 }
 
 func (o *storeOptions) storeSettings(jsonUsage string) setting.Set {
-	return slices.Concat(o.backups.settings(), setting.Set{
+	return slices.Concat(o.backups.settings(), o.join.settings(), setting.Set{
 		arbiterSetting(&o.arbiter, "the arbiter's `URL`, whose credentials also open backups in the "+
 			"same store"),
 		o.dataDirSetting(),
 	}, o.localSettings(jsonUsage))
 }
 
+func (o *storeOptions) open(c *cli.Context) (backup.Repository, error) {
+	if err := o.backups.useJoinToken(c, o.join); err != nil {
+		return backup.Repository{}, err
+	}
+	return o.backups.open(o.arbiter, o.dataDir)
+}
+
 // list returns the objects of all pairs.
 func (o *storeOptions) list(c *cli.Context) (backup.Repository, []backup.Item, error) {
-	repo, err := o.backups.open(o.arbiter, o.dataDir)
+	repo, err := o.open(c)
 	if err != nil {
 		return repo, nil, err
 	}
@@ -188,7 +196,7 @@ func backupDeleteCommand() *cli.Command {
 		Usage:     "delete a damaged backup, or all backups of a former pair",
 		ArgsUsage: "SNAPSHOT | log/SEGMENT | PAIR",
 		Description: `   twok backup delete 20270108T220100.000Z
-   twok backup delete 3fa9c02be871
+   twok backup delete 3fa9c02be87104
 
 The agents delete their own old backups, and no others. This command deletes one snapshot, or
 everything of a pair that "twok backup list" shows. With a segment of the log, as an error names it,

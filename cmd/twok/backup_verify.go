@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"os"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v2"
 
+	"twok/arbiter"
 	"twok/internal/daemon/setting"
 	"twok/internal/install/restore"
 	"twok/internal/pair/backup"
@@ -26,9 +28,10 @@ func backupVerifyCommand() *cli.Command {
 		Description: `   twok backup verify
    twok backup verify --backup s3://backups/etcd --backup-key-file backup.key
 
-Decrypts the newest snapshot, or the named one, and compares its hash. Then applies the log that
-continues it, checks the pages of the database, and prints its revision and number of keys. The
-temporary file is as large as the database. It has no name, so nothing is left of it.
+Decrypts the newest snapshot, or the named one, and compares its hash. Unless a snapshot is named,
+it applies the log that continues it. Then it checks the pages of the database, and prints its
+revision and number of keys. The temporary file is as large as the database. It has no name, so
+nothing is left of it.
 
 Exit codes:
 0   the backup can be restored
@@ -53,14 +56,15 @@ func (o *backupVerifyOptions) run(c *cli.Context) error {
 	if c.NArg() > 1 {
 		return ui.UsageError("name at most one snapshot or pair")
 	}
-	repo, err := o.backups.open(o.arbiter, o.dataDir)
+	repo, err := o.open(c)
 	if err != nil {
 		return err
 	}
-	from := restore.Source{Repository: repo, Name: c.Args().First(), WithLog: true}
+	name := c.Args().First()
+	from := restore.Source{Repository: repo, Name: name, WithLog: !backup.IsID(name)}
 	// /tmp is often in memory.
 	dir := cmp.Or(o.tempDir, os.Getenv("TMPDIR"), "/var/tmp")
-	v, err := restore.Verify(c.Context, from, o.ownPair(), dir)
+	v, err := restore.Verify(c.Context, from, o.ownRecord(c.Context), dir)
 	if err != nil {
 		return backupError(err)
 	}
@@ -76,14 +80,18 @@ func (o *backupVerifyOptions) run(c *cli.Context) error {
 	return err
 }
 
-// ownPair is that of the newest record that this member's agent has read, or empty.
-func (o *backupVerifyOptions) ownPair() string {
+// ownRecord is the arbiter's, or else has the ID that this member's agent has read last. Without
+// either, the store must have only one pair.
+func (o *backupVerifyOptions) ownRecord(ctx context.Context) arbiter.Record {
+	if o.arbiter != "" {
+		o.timeout = forceTimeout
+		if _, stored, err := o.openRecord(ctx); err == nil {
+			return stored.Record
+		}
+	}
 	if o.dataDir == "" {
-		return ""
+		return arbiter.Record{}
 	}
-	state, _ := statefile.Copy(o.dataDir) // without it, the store must have only one pair
-	if id := (force.Local{Seen: state.GenerationsSeen()}).RecordID(); id != "" {
-		return backup.PairOf(id)
-	}
-	return ""
+	state, _ := statefile.Copy(o.dataDir)
+	return arbiter.Record{ID: force.Local{Seen: state.GenerationsSeen()}.RecordID()}
 }

@@ -43,8 +43,8 @@ compacted, so every client that resumes a watch gets an error and lists again.
 
 If an agent is installed for the data directory, or --arbiter is given, the restore is a forced
 claim: the other member is stopped, sets its data aside, and rejoins by itself. This is refused
-while a member has a leader, or if the record is updated within 90 s. A record that is older than
-ten minutes is not watched. A record that is lost is recreated.
+while a member has a leader, or if the record is updated within 90 s. A record that is lost is
+recreated.
 
 Otherwise no record is touched, and the result is a new cluster of one member. --join only opens
 the backups on twok's arbiter server. See docs/tasks/restore.md.
@@ -97,7 +97,13 @@ func (o *restoreOptions) settings() setting.Set {
 
 func (o *restoreOptions) complete(c *cli.Context, settings setting.Set) error {
 	return o.completeWith(c, settings, func() install.Target {
-		o.givenArbiter = o.arbiter != ""
+		// In etcd's container the environment has the arbiter, which does not go with a test directory.
+		isTyped := func(name string) bool { return settings.Named(name).Origin() == "--"+name }
+		isAgents := func(variable string) bool {
+			return os.Getenv(variable) != "" && etcdprocess.SamePath(o.target.DataDir, os.Getenv(variable))
+		}
+		o.givenArbiter = o.arbiter != "" && (isTyped("arbiter") || !isTyped("data-dir") ||
+			isAgents(setting.Variable("data-dir")) || isAgents("ETCD_DATA_DIR"))
 		t := o.forceOptions.target()
 		t.ArbiterOptional = true
 		t.AnyMembers = true
@@ -129,26 +135,14 @@ func (o *restoreOptions) source(c *cli.Context) (s restore.Source, err error) {
 	isPath := strings.Contains(name, "/") || name != "" && !hasStore && !backup.IsID(name)
 	if statErr == nil || isPath {
 		s.File = name
-		if o.backups.keyFile != "" {
-			s.Repository.Keys, err = backup.ReadKeys(o.backups.keyFile)
-		}
-		return s, ui.WithCode(err, ui.ExitUsage)
+		return s, nil
 	}
-	credentialsFor := o.arbiter
-	if read := o.join.source(c); read != nil {
-		text, err := read(c.Context)
-		if err != nil {
-			return s, err
-		}
-		o.backups.url, err = install.UseJoinToken(c.Context, text, o.backups.url)
-		if err != nil {
-			return s, err
-		}
-		credentialsFor = o.backups.url
+	if err := o.backups.useJoinToken(c, o.join); err != nil {
+		return s, err
 	}
 	s.Name = name
 	s.WithLog = !o.withoutLog && !backup.IsID(name)
-	s.Repository, err = o.backups.open(credentialsFor, cmp.Or(o.installed.DataDir, o.target.DataDir))
+	s.Repository, err = o.backups.open(o.arbiter, cmp.Or(o.installed.DataDir, o.target.DataDir))
 	return s, err
 }
 
@@ -159,6 +153,12 @@ func (o *restoreOptions) options(c *cli.Context) (restore.Options, error) {
 	}
 	options := restore.Options{Target: o.target, Members: o.members, Timeout: o.timeout,
 		OverrideLive: o.overrideLiveSurvivor, By: operator(), Wait: o.wait, Log: c.App.ErrWriter}
+	if o.backups.keyFile != "" {
+		options.Keys, err = backup.ReadKeys(o.backups.keyFile)
+		if err != nil {
+			return options, ui.UsageError("--backup-key-file: %w", err)
+		}
+	}
 	options.Source, err = o.source(c)
 	if err != nil || !hasRecord {
 		return options, err

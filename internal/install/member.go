@@ -46,7 +46,7 @@ func InstalledMember(settingsFile string) (Member, error) {
 	return m, nil
 }
 
-// UseJoinToken makes the token's CA and secret this process's credentials for the arbiter, and
+// UseJoinToken makes the token's CA and secret this process's credentials for the backups, and
 // installs nothing. It returns place, or the token's own URL if that is empty.
 func UseJoinToken(ctx context.Context, text, place string) (string, error) {
 	token, err := parseJoinToken(text)
@@ -62,8 +62,8 @@ func UseJoinToken(ctx context.Context, text, place string) (string, error) {
 	if err != nil {
 		return "", ui.Hint(fmt.Errorf("the arbiter at %s: %w", server.Host, err), joinHint(err, server))
 	}
-	return place, errors.Join(setFileInMemory("arbiter-ca-file", ca),
-		setFileInMemory("arbiter-token-file", []byte(token.secret+"\n")))
+	return place, errors.Join(setFileInMemory("backup-ca-file", ca),
+		setFileInMemory("backup-token-file", []byte(token.secret+"\n")))
 }
 
 // setFileInMemory gives a setting a file that ends with this process.

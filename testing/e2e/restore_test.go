@@ -128,11 +128,6 @@ func (p *backedUp) loseBothDisks() {
 	}
 }
 
-// longAgo spares a test the watch of the record.
-func (p *pair) longAgo() {
-	p.swap(func(rec *arbiter.Record) { rec.WrittenAt -= time.Hour.Milliseconds() })
-}
-
 // restoredWith waits for the pair, and checks its keys and that its revision is beyond a former one.
 func (p *pair) restoredWith(keys map[string]bool, former int64) {
 	p.Helper()
@@ -210,7 +205,7 @@ func rollBack(p *backedUp) {
 	}
 	lab.Until(p, "the backups go on under the same record", func() bool {
 		return slices.ContainsFunc(p.items(backup.Snapshots), func(it backup.Item) bool {
-			return it.Pair == backup.PairOf(record) && it.Revision > newest && it.End.Term>>32 > 0
+			return it.IsOf(record) && it.Revision > newest && it.End.Term>>32 > 0
 		})
 	})
 }
@@ -271,7 +266,6 @@ func TestRestoreAfterBothDisksAreLost(t *testing.T) {
 					p.Must(p.Site(site).Start())
 					p.health(site, "its agent has read the record", func(h lab.Health) bool { return h.Generation > 0 })
 				}
-				p.longAgo()
 				typed := key
 				if name == "signal" { // no unit shows the flags of an etcd that exits at once
 					typed += " --name b --peer-url " + p.Site("b").AdvertisedPeerURL
@@ -309,7 +303,6 @@ func TestRestoreWithLog(t *testing.T) {
 			t.Errorf("verify has not applied the log: %s", out)
 		}
 		p.loseBothDisks()
-		p.longAgo()
 		for _, site := range lab.Sites {
 			p.Must(p.Site(site).Start())
 		}
@@ -386,7 +379,6 @@ func TestRestoreOfForeignFile(t *testing.T) {
 		newest = p.mark("a", "not saved")
 		p.loseBothDisks()
 		p.Must(os.RemoveAll(filepath.Join(p.store, string(backup.Snapshots))))
-		p.longAgo()
 		for _, site := range lab.Sites {
 			p.Must(p.Site(site).Start())
 			p.reason(site, "disk-blank")
@@ -481,7 +473,7 @@ func TestRestoreWithoutRecord(t *testing.T) {
 			for _, kv := range all.Kvs {
 				keys = append(keys, string(kv.Key))
 			}
-			want := []string{"/forcing", backup.KeyIDKey, "/twok/forced", "saved"}
+			want := []string{"/forcing", "/twok/forced", "saved"}
 			if all.Header.Revision < newest+1e12 || !slices.Equal(slices.DeleteFunc(keys, isWritten), want) {
 				t.Errorf("etcd %s has revision %d, and the keys %q", to, all.Header.Revision, keys)
 			}
@@ -507,6 +499,24 @@ func TestRestoreRefusesNewerSnapshot(t *testing.T) {
 	})
 	p.refused(1, "is of etcd 3.6, but this machine has etcd 3.5", "a", "--yes", "--override-live-survivor",
 		p.snapshotFile(node.Client()))
+}
+
+// In etcd's container the environment names the arbiter. A test directory still gets no record, and
+// none of the pair's keys.
+func TestRestoreForATestInAContainer(t *testing.T) {
+	long(t)
+	p := startBackedUp(t, "3.7")
+	before, dir := p.record().Generation, filepath.Join(t.TempDir(), "data")
+	cmd := exec.CommandContext(p.WaitContext(), lab.Twok(p), "restore", "--yes", "--json", "--data-dir", dir,
+		"--settings-file", p.installed("a"), "--backup", p.store)
+	cmd.Env = append(os.Environ(), "TWOK_ARBITER="+p.Arbiter, "TWOK_DATA_DIR="+p.Site("a").DataDir)
+	out, err := cmd.Output()
+	var got restored
+	p.Must(errors.Join(err, json.Unmarshal(out, &got)))
+	keys, err := backup.StoredKeys(dir)
+	if got.Record != "" || p.record().Generation != before || len(keys) > 0 || err != nil {
+		t.Errorf("restored %+v with %d keys: %v", got, len(keys), err)
+	}
 }
 
 // A machine that reaches no member, but has the record's URL, sees the pair by its writes.
@@ -629,7 +639,6 @@ func TestRestoreInRejoin(t *testing.T) {
 	state, warning, err := statefile.Load(p.Site("a").DataDir)
 	p.Must(errors.Join(warning, err))
 	p.Must(state.UpdateSite(func(s *statefile.Site) bool { s.SetAside = true; return true }))
-	p.longAgo()
 	code, stdout, stderr := p.run(p.restoreArgs("a", "--yes", "--wait", "1s")...)
 	if code != 43 || !strings.Contains(stdout, "once its agent and etcd run") {
 		t.Fatalf("status %d: %s%s", code, stdout, stderr)

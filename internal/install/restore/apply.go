@@ -64,7 +64,11 @@ func (r *Restore) Apply(ctx context.Context) (Result, error) {
 	if err != nil && order.ID != "" {
 		// Not wrapped, so that an interruption says this too.
 		err = fmt.Errorf("both members are overridden, and the restore is unfinished: %v", err)
-		return result, ui.Hint(err, "remove the cause, and run the same command again")
+		again := "remove the cause, and run the same command again"
+		if r.Plan.RecordLost && r.Plan.Pair != "" {
+			again += "; if it then finds no snapshot, name the pair " + ui.Printable(r.Plan.Pair)
+		}
+		return result, ui.Hint(err, again)
 	}
 	if err != nil {
 		return result, err
@@ -100,11 +104,10 @@ func (r *Restore) storeKeys() error {
 			return err
 		}
 	}
-	keys := r.Source.Repository.Keys
-	if len(keys) == 0 {
+	if len(r.Keys) == 0 {
 		return nil
 	}
-	if _, err := backup.StoreKeys(r.dataDir, keys...); err != nil {
+	if _, err := backup.StoreKeys(r.dataDir, r.Keys...); err != nil {
 		return ui.Hint(err, "if that file is damaged, move it away")
 	}
 	return nil
@@ -195,8 +198,7 @@ func (r *Restore) stopEtcd(ctx context.Context, generation uint64) (*member.Lock
 // the time to read the order.
 func (r *Restore) awaitOthers(ctx context.Context, ordered time.Time) error {
 	others := slices.DeleteFunc(slices.Clone(r.urls), func(u string) bool { return u == r.localURL })
-	isUnproven := r.OverrideLive && !isNeeded(r.Record, r.localID) &&
-		ordered.Sub(time.UnixMilli(r.Record.WrittenAt)) < staleAfter
+	isUnproven := r.OverrideLive && !isNeeded(r.Record, r.localID) && r.Record.ID != ""
 	var alive error
 	for isFirst := true; ; isFirst = false {
 		now := leading(r.survey(ctx, others...), r.next.record.ClusterID)
@@ -242,7 +244,7 @@ func (r *Restore) exchange(ctx context.Context) (aside string, err error) {
 		return "", err
 	}
 	if err := walsurgery.Exchange(aside, live); errors.Is(err, walsurgery.ErrCannotExchange) {
-		return "", ui.Hint(errors.Join(err, os.RemoveAll(aside)), "stop etcd, and move "+live+" away")
+		return "", errors.Join(err, os.RemoveAll(aside))
 	} else if err != nil {
 		return "", err
 	}

@@ -63,7 +63,7 @@ func TestSucceed(t *testing.T) {
 		generation uint64
 	}{
 		"its own snapshot":    {evidence: evidence{record: record}, snapshot: token("own", 2), id: "own", generation: 6},
-		"another's snapshot":  {evidence: evidence{record: record}, snapshot: token("other", 9), id: "own", generation: 106},
+		"another's snapshot":  {evidence: evidence{record: record}, snapshot: token("other", 9), id: "own", generation: 111},
 		"a member is further": {evidence: evidence{record: record, revision: 20 * bump.Stride}, snapshot: token("own", 2), id: "own", generation: 21},
 		"rolled back": {evidence: evidence{record: record, seen: map[string]uint64{"own": 8}}, snapshot: token("own", 2),
 			id: "own", isRemade: true, generation: 142},
@@ -119,14 +119,13 @@ func TestSignsOfLife(t *testing.T) {
 	}
 	now := time.Now()
 	writtenAt := func(d time.Duration) arbiter.Record {
-		return arbiter.Record{Generation: 1, WrittenAt: now.Add(d).UnixMilli()}
+		return arbiter.Record{ID: "own", Generation: 1, WrittenAt: now.Add(d).UnixMilli()}
 	}
 	order := func(reason string) arbiter.Record {
 		return failover.Force(writtenAt(0), arbiter.Member{ID: 1}, "", reason, failover.Stamp{Now: now.UnixMilli()})
 	}
-	got := []bool{isQuiet(writtenAt(-11*time.Minute), now), isQuiet(order(byRestore), now),
-		isQuiet(writtenAt(-9*time.Minute), now), isQuiet(writtenAt(time.Hour), now), isQuiet(order("a claim"), now)}
-	if !slices.Equal(got, []bool{true, true, false, false, false}) {
+	got := []bool{isQuiet(arbiter.Record{}), isQuiet(order(byRestore)), isQuiet(writtenAt(-time.Hour)), isQuiet(order("a claim"))}
+	if !slices.Equal(got, []bool{true, true, false, false}) {
 		t.Errorf("quiet: %v", got)
 	}
 }

@@ -23,7 +23,9 @@ type Plan struct {
 	Record     string `json:"record"`
 	RecordLost bool   `json:"record_lost"`
 	IsLive     bool   `json:"overrides_leader"`
-	// NewKey says that the snapshot names a backup key which is not at hand.
+	// IsForeign says that the snapshot was saved under another record than this pair's.
+	IsForeign bool `json:"of_another_pair"`
+	// NewKey says that the snapshot's pair had backups, and that the data directory has no key.
 	NewKey       bool `json:"new_backup_key"`
 	HasPasswords bool `json:"has_passwords"`
 
@@ -78,6 +80,9 @@ func (p Plan) Show(out io.Writer, now time.Time) error {
 		when = "the file was written"
 	}
 	row("", "revision %d, %s %s", p.Revision, when, recordtext.Time(p.Time.UnixMilli(), now))
+	if p.IsForeign {
+		row("", "it is of ANOTHER PAIR, or from before this one got its present record")
+	}
 	if p.Warning != "" {
 		row("", "%s", p.Warning)
 	}
@@ -105,7 +110,7 @@ func (p Plan) Show(out io.Writer, now time.Time) error {
 		row("", "the present data has other members, which are not changed: stop them yourself")
 	}
 	if p.NewKey {
-		row("backup key", "the snapshot's key is not at hand, so agents with --backup make a new one: "+
+		row("backup key", "this directory has none, so agents with --backup make a new one: "+
 			"save the output of `twok backup key`")
 	}
 	return w.Flush()

@@ -83,7 +83,10 @@ func (e evidence) succeed(s snapshotFacts, hasStore bool, newID string) successi
 	} else if isOwn {
 		past.Record.RecordID = rec.ID
 	}
-	past.Record.Generation = next.record.Generation
+	if past.Record.RecordID != "" {
+		past.Record.Generation = 0 // its own record has counted all since the snapshot
+	}
+	past.Record.Generation = max(past.Record.Generation, next.record.Generation)
 	next.generation, next.revision = past.ForRecord()
 	return next
 }
@@ -133,15 +136,11 @@ func leading(answers []etcdapi.Answer, cluster uint64) error {
 // byRestore begins the author of an order.
 const byRestore = "restore by "
 
-// staleAfter is the age from which a record needs no watch. It leaves room for clocks that differ.
-const staleAfter = 10 * time.Minute
-
 // isQuiet says whether a watch could show nothing. Nobody writes after an order that has no data.
-func isQuiet(rec arbiter.Record, now time.Time) bool {
-	if failover.Ordered(rec, rec.Survivor.ID) && strings.Contains(rec.Reason, byRestore) {
-		return true
-	}
-	return now.Sub(time.UnixMilli(rec.WrittenAt)) > staleAfter
+// The record's age says nothing, because this machine's clock may be wrong (P20).
+func isQuiet(rec arbiter.Record) bool {
+	return rec.ID == "" ||
+		failover.Ordered(rec, rec.Survivor.ID) && strings.Contains(rec.Reason, byRestore)
 }
 
 // isNeeded says whether the record shows that no other member can write without this one.

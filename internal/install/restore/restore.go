@@ -47,6 +47,8 @@ type Options struct {
 	Source  Source
 	Target  Target
 	Members clientport.Config
+	// Keys are added to those in the data directory. A test directory gets no others.
+	Keys backup.Keys
 
 	// Register is nil for a restore without a record. Record is zero if Register has none.
 	Register arbiter.Register
@@ -109,11 +111,11 @@ func (r *Restore) prepare(ctx context.Context) (err error) {
 	if err := errors.Join(past.checkRecord(), r.connect()); err != nil {
 		return err
 	}
-	pair := ""
-	if id := past.recordID(); id != "" && r.Register != nil {
-		pair = backup.PairOf(id)
+	own := r.Record
+	if r.Register != nil {
+		own.ID = past.recordID()
 	}
-	source, err := r.Source.resolve(ctx, pair)
+	source, err := r.Source.resolve(ctx, own)
 	if err != nil {
 		return err
 	}
@@ -131,6 +133,9 @@ func (r *Restore) prepare(ctx context.Context) (err error) {
 	}
 	r.work, err = openWorkDir(r.dataDir)
 	if err != nil {
+		return err
+	}
+	if err := r.work.tryExchange(); err != nil {
 		return err
 	}
 	return r.build(ctx, source, past)
@@ -213,7 +218,7 @@ func (r *Restore) guard(ctx context.Context, past *evidence) error {
 	case r.OverrideLive:
 		r.Plan.IsLive = alive != nil
 		return nil
-	case alive != nil || isQuiet(r.Record, time.Now()):
+	case alive != nil || isQuiet(r.Record):
 		return alive
 	}
 	fmt.Fprintf(r.Log, "watching the record for %v: a running pair updates it about once a minute\n",
@@ -299,6 +304,8 @@ func (r *Restore) convert(db *database, past evidence) (err error) {
 		return err
 	}
 	r.describe(db.snapshotFacts)
+	r.Plan.IsForeign = past.recordID() != "" && db.token.Present &&
+		db.token.RecordID != past.recordID()
 	return db.rewrite(r.cluster, r.next.revision, keys)
 }
 
@@ -312,12 +319,9 @@ func (r *Restore) ownKeys(s snapshotFacts) ([]*mvccpb.KeyValue, error) {
 		return nil, err
 	}
 	keys := []*mvccpb.KeyValue{{Key: []byte(bump.Key), Value: bumps}}
+	// The snapshot's own backup key may have been retired since, so the agents choose the newest.
 	stored, _ := backup.StoredKeys(r.dataDir) // a damaged file has none
-	if _, isAtHand := stored.With(r.Source.Repository.Keys...).Find(s.keyID); isAtHand {
-		keys = append(keys, &mvccpb.KeyValue{Key: []byte(backup.KeyIDKey), Value: []byte(s.keyID)})
-	} else {
-		r.Plan.NewKey = s.keyID != ""
-	}
+	r.Plan.NewKey = s.keyID != "" && len(stored.With(r.Keys...)) == 0
 	if rec.ID == "" {
 		return keys, nil
 	}

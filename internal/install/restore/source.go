@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"twok/arbiter"
 	"twok/internal/pair/backup"
 	"twok/internal/pair/backup/logcopy"
 	"twok/internal/pair/backup/objects"
@@ -87,8 +88,8 @@ type chosen struct {
 	size  int64         // of the database at least
 }
 
-// resolve returns the errors that a listing shows.
-func (s Source) resolve(ctx context.Context, pair string) (c chosen, err error) {
+// resolve returns the errors that a listing shows. own is zero if this pair is not known.
+func (s Source) resolve(ctx context.Context, own arbiter.Record) (c chosen, err error) {
 	c.Source = s
 	if s.File != "" {
 		info, err := os.Stat(s.File)
@@ -101,6 +102,13 @@ func (s Source) resolve(ctx context.Context, pair string) (c chosen, err error) 
 	c.items, err = s.Repository.List(ctx, backup.Snapshots, backup.Log)
 	if err != nil {
 		return c, err
+	}
+	pair := ""
+	if own.ID != "" && s.Name == "" {
+		pair, err = backup.PairToRead(c.items, own)
+		if err != nil {
+			return c, ui.Hint(err, "name a pair or a snapshot; "+listHint)
+		}
 	}
 	c.plan.Snapshot, err = choose(c.items, s.Name, pair)
 	if err != nil {
@@ -140,7 +148,7 @@ func (c chosen) fill(ctx context.Context, f *os.File, dir string) (Content, erro
 		Revision: got.At.Revision}
 	if got.Mismatch != nil {
 		content.Warning = "only a part of the log is applied: " + got.Mismatch.Error()
-	} else if c.WithLog && c.Name != c.plan.Snapshot.ID() {
+	} else if c.WithLog {
 		content.Warning = c.unjoinedLog(content.Revision)
 	}
 	return content, nil

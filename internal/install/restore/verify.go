@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/etcd/etcdutl/v3/snapshot"
 	"go.uber.org/zap"
 
+	"twok/arbiter"
 	"twok/internal/pair/backup"
 )
 
@@ -20,9 +21,10 @@ type Verified struct {
 }
 
 // Verify makes the database of a backup in dir, and checks its pages and its keys. The file has no
-// name, so nothing is left of it however the process ends. pair is empty if it is not known.
-func Verify(ctx context.Context, from Source, pair, dir string) (v Verified, err error) {
-	c, err := from.resolve(ctx, pair)
+// name, so nothing is left of it however the process ends. own is zero if it is not known.
+func Verify(ctx context.Context, from Source, own arbiter.Record,
+	dir string) (v Verified, err error) {
+	c, err := from.resolve(ctx, own)
 	if err != nil {
 		return v, err
 	}

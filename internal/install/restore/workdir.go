@@ -65,6 +65,19 @@ func (w *workDir) take() error {
 // path does not go by the directory's name, under which etcd's user could put a link.
 func (w *workDir) path(name string) string { return filepath.Join(pathOf(w.dir), name) }
 
+// tryExchange refuses a file system on which the data could not be replaced in one step.
+func (w *workDir) tryExchange() error {
+	a, b := w.path("a"), w.path("b")
+	err := errors.Join(os.Mkdir(a, 0o700), os.Mkdir(b, 0o700))
+	if err == nil {
+		err = walsurgery.Exchange(a, b)
+	}
+	if err != nil {
+		return fmt.Errorf("the file system of %s cannot be used: %w", w.dataDir, err)
+	}
+	return nil
+}
+
 func (w *workDir) clear() error {
 	entries, err := os.ReadDir(pathOf(w.dir))
 	for _, e := range entries {

@@ -34,7 +34,7 @@ func (x *executor) copyForClaim(ctx context.Context) (bump.Recovery, error) {
 		return nil, err
 	}
 	own := &logcopy.Member{DataDir: cfg.DataDir, Log: x.section.log, Data: data}
-	plan, err := own.Plan(ctx, repo, rec.ID)
+	plan, err := own.Plan(ctx, repo, *rec)
 	if errors.Is(err, logcopy.ErrEmpty) { // as with a new server; the command has asked about that
 		x.log.Warn("the claim goes without a copy of the newer writes", zap.Error(err))
 		return nil, nil

@@ -16,6 +16,7 @@ import (
 	"filippo.io/age"
 	"github.com/klauspost/compress/zstd"
 
+	"twok/arbiter"
 	"twok/internal/pair/backup/objects"
 )
 
@@ -53,7 +54,7 @@ func TestOnlyWhatWasWrittenIsRead(t *testing.T) {
 	_, err := rand.NewChaCha8([32]byte{}).Read(content[900:])
 	must(t, err)
 	it := Item{Folder: Snapshots, Time: time.UnixMilli(1e12).UTC(), KeyID: key.ID(), Revision: 1 << 45,
-		Origin: Origin{PairOf("a_record.1"), 7, 1 << 63}, End: Position{9, 7 << 32, 5}}
+		Origin: Origin{PairOf(arbiter.Record{ID: "a_record.1"}), 7, 1 << 63}, End: Position{9, 7 << 32, 5}}
 	it = put(t, repo, key, it, it, content)
 	must(t, os.WriteFile(filepath.Join(dir, "snapshots", "notes.txt"), nil, 0o600))
 	listed, err := repo.List(t.Context(), Snapshots, Log)
@@ -169,6 +170,23 @@ func TestExpired(t *testing.T) {
 			}
 		}
 	}
+}
+
+// A clone that recreates the record reads the original's backups once, and writes its own.
+func TestPairToRead(t *testing.T) {
+	original, clone := arbiter.Record{ID: "r", CreatedAt: 1}, arbiter.Record{ID: "r", CreatedAt: 2}
+	items := []Item{{Origin: Origin{Pair: PairOf(arbiter.Record{ID: "other"})}}, {Origin: Origin{Pair: PairOf(original)}}}
+	check := func(reader arbiter.Record, want string) {
+		t.Helper()
+		if got, err := PairToRead(items, reader); got != want || (err != nil) != (want == "") {
+			t.Errorf("%+v reads %q, %v; want %q", reader, got, err, want)
+		}
+	}
+	check(clone, PairOf(original))
+	items = append(items, Item{Origin: Origin{Pair: PairOf(clone)}})
+	check(original, PairOf(original))
+	check(clone, PairOf(clone))
+	check(arbiter.Record{ID: "r"}, "")
 }
 
 func TestLimit(t *testing.T) {

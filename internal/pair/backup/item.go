@@ -6,8 +6,11 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
+
+	"twok/arbiter"
 )
 
 // Folder is the kind of an object.
@@ -45,10 +48,37 @@ type Origin struct {
 }
 
 // PairOf is the name under which the pair of a record keeps its backups. A clone has a record of
-// its own, and so never touches them.
-func PairOf(recordID string) string {
+// its own, and so never touches them. That holds even if it has recreated a "lost" record under the
+// same ID, because the name ends with a hash of the time of creation.
+func PairOf(rec arbiter.Record) string {
+	created := sha256.Sum256(strconv.AppendInt(nil, rec.CreatedAt, 10))
+	return familyOf(rec.ID) + hex.EncodeToString(created[:3])
+}
+
+func familyOf(recordID string) string {
 	sum := sha256.Sum256([]byte(recordID))
-	return hex.EncodeToString(sum[:6])
+	return hex.EncodeToString(sum[:4])
+}
+
+// IsOf says whether the writer's record has this ID.
+func (o Origin) IsOf(recordID string) bool { return strings.HasPrefix(o.Pair, familyOf(recordID)) }
+
+// PairToRead is PairOf, unless that has no items because the record was recreated just now, or only
+// its ID is known. It is then the pair that has had this ID before, if there is exactly one.
+func PairToRead(items []Item, rec arbiter.Record) (string, error) {
+	var pairs []string
+	for _, it := range items {
+		if it.IsOf(rec.ID) && !slices.Contains(pairs, it.Pair) {
+			pairs = append(pairs, it.Pair)
+		}
+	}
+	switch own := PairOf(rec); {
+	case len(pairs) == 0 || slices.Contains(pairs, own):
+		return own, nil
+	case len(pairs) == 1:
+		return pairs[0], nil
+	}
+	return "", fmt.Errorf("the store has backups of several pairs with this record's ID: %q", pairs)
 }
 
 // Item is an object, as its name describes it.

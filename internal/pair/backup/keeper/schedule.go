@@ -37,7 +37,7 @@ func StandingOf(s *failover.State) Standing {
 		}
 	}
 	return Standing{
-		Origin: backup.Origin{Pair: backup.PairOf(s.Rec.ID), Generation: s.Rec.Generation,
+		Origin: backup.Origin{Pair: backup.PairOf(s.Rec), Generation: s.Rec.Generation,
 			Member: s.Obs.Member},
 		Leader: s.Obs.Leader, Alone: isSurvivor, HasLearner: s.Obs.Voters.Learners > 0,
 		SeesRecord: s.RecStatus == failover.Readable, ForcedAt: forcedAt,

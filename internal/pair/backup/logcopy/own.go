@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"twok/arbiter"
 	"twok/internal/pair/backup"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/member"
@@ -25,12 +26,17 @@ type Member struct {
 
 // Plan lists the backups of a record's pair, and applies [ForMember] to them. It also returns the
 // errors that the listing shows of the plan's items, and ErrEmpty.
-func (m Member) Plan(ctx context.Context, repo backup.Repository, recordID string) (Plan, error) {
+func (m Member) Plan(ctx context.Context, repo backup.Repository,
+	rec arbiter.Record) (Plan, error) {
 	items, err := repo.List(ctx, backup.Log, backup.Snapshots)
 	if err != nil {
 		return Plan{}, err
 	}
-	items = backup.OfPair(items, backup.PairOf(recordID))
+	pair, err := backup.PairToRead(items, rec)
+	if err != nil {
+		return Plan{}, err
+	}
+	items = backup.OfPair(items, pair)
 	if len(items) == 0 {
 		return Plan{}, ErrEmpty
 	}
@@ -45,7 +51,8 @@ func (m Member) Plan(ctx context.Context, repo backup.Repository, recordID strin
 
 // PlanFor is Member.Plan for a command, beside which the member's etcd may run. dir is the data
 // directory, or a member directory that a rejoin has set aside and that the agent will put back.
-func PlanFor(ctx context.Context, repo backup.Repository, recordID, dir string) (Plan, error) {
+func PlanFor(ctx context.Context, repo backup.Repository, rec arbiter.Record,
+	dir string) (Plan, error) {
 	if _, err := os.Stat(member.WALPath(dir)); err != nil {
 		linked, err := os.MkdirTemp("", "twok-")
 		if err != nil {
@@ -70,7 +77,7 @@ func PlanFor(ctx context.Context, repo backup.Repository, recordID, dir string) 
 	if data.Problem != failover.None {
 		return Plan{}, fmt.Errorf("the member's data: %s: %w", data.Problem, err)
 	}
-	return Member{DataDir: dir, Log: log, Data: data}.Plan(ctx, repo, recordID)
+	return Member{DataDir: dir, Log: log, Data: data}.Plan(ctx, repo, rec)
 }
 
 func (m Member) own() Own {

@@ -200,7 +200,7 @@ func (r *replayer) compare(segment backup.Item, record string) error {
 			segment.Revision, errMismatch)
 	}
 	now, err := r.recordOfToken()
-	if err == nil && now != record && backup.PairOf(now) != segment.Pair {
+	if err == nil && now != record && !segment.IsOf(now) {
 		return fmt.Errorf("by entry %d the pair has moved to another record: %w", segment.End.Index,
 			errMismatch)
 	}
