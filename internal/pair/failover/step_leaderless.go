@@ -220,7 +220,9 @@ func (m *machine) precheckClaim() Reason {
 // leader only because it has work to do, and would begin that work again (P7).
 func (m *machine) onWALPreread() {
 	s, e := &m.s, &m.e
-	s.LocalRetryBackoff = max(s.P.MinRun, 1)
+	if e.Outcome != Done || s.LocalRetryBackoff > 0 { // a first order need not wait after a good read
+		s.LocalRetryBackoff = max(s.P.MinRun, 1)
+	}
 	switch {
 	case e.Outcome != Done:
 		s.WALCheck = cmp.Or(e.Why, DataUnreadable)
