@@ -196,7 +196,7 @@ func TestClaimAsks(t *testing.T) {
 		{"its beginning", "bb\n", byName, exitDeclined, "not confirmed"},
 		{"yes", "yes\n", byName, exitDeclined, "not confirmed"},
 		{"an empty line", "\nb\n", byName, exitDeclined, "not confirmed"},
-		{"nobody is there", "", byName, exitDeclined, "hint: type the name, or pass --yes"},
+		{"nobody is there", "", byName, exitDeclined, ", or pass --yes"},
 		{"its ID", "bbbbbbbbbbbbbbbb\n", byID, 0, "Type bbbbbbbbbbbbbbbb"},
 		{"its ID otherwise", "b\n", byID, exitDeclined, "not confirmed"},
 	} {

@@ -79,7 +79,7 @@ func (o *forceOptions) confirm(c *cli.Context, name, action string) error {
 		return nil
 	}
 	err := ui.Confirm(c.Context, c.App.Reader, c.App.ErrWriter, name, action)
-	return ui.Hint(ui.WithCode(err, exitDeclined), "type the name, or pass --yes")
+	return ui.Hint(ui.WithCode(err, exitDeclined), "type "+ui.Printable(name)+", or pass --yes")
 }
 
 // operator returns USER@HOST of the person who runs the command, for the history.

@@ -59,7 +59,8 @@ func rateSetting(p *uint64, name string) *setting.Setting {
 		number, prefix := humanize.ComputeSI(float64(rate))
 		return humanize.Ftoa(number) + prefix + "B"
 	}
-	return setting.Parsed(p, name, "upload at most this `SIZE` each second; 0: no limit", parse,
+	return setting.Parsed(p, name,
+		"upload at most this `SIZE` each second: 100kB or more, or 0 for no limit", parse,
 		format).Default(format(*p))
 }
 
@@ -121,7 +122,8 @@ func (o *backupOptions) open(arbiterURL, dataDir string) (repo backup.Repository
 func backupError(err error) error {
 	switch {
 	case errors.Is(err, backup.ErrNoKey):
-		return ui.Hint(err, "pass --backup-key-file with the saved output of `twok backup key`")
+		return ui.Hint(err, "pass --backup-key-file with an output of `twok backup key` that has this "+
+			"key's ID; `twok backup list` shows which snapshots the keys at hand open")
 	case errors.Is(err, backup.ErrDamaged):
 		return ui.Hint(err, "`twok backup list` shows the other backups")
 	}
@@ -199,7 +201,7 @@ func (o *backupNowOptions) run(c *cli.Context) error {
 	case errors.Is(err, control.ErrNoAgent):
 		return ui.Hint(err, "start the agent, and run this command on its machine or in its container")
 	case saved.Folder == "":
-		return ui.Hint(err, "see `twok status`, and "+keeper.Page)
+		return err
 	case o.json:
 		return errors.Join(err, ui.PrintJSON(c.App.Writer, snapshotOf(saved, "ok")))
 	}

@@ -29,8 +29,8 @@ store, because nobody can read a backup without its key. If the output goes to a
 sets the file's mode to 0600.
 
 The agents make the first key, and give it to each other. With --new or --set, later backups get
-another key. Older keys are kept for the older backups. --set also gives a member the saved key
-while etcd is down, as a forced claim may need.
+another key. Older keys are kept for the older backups. --new prints all of them. --set also gives
+a member the saved key while etcd is down, as a forced claim may need.
 
 Exit codes:
 0   the keys were printed or changed
@@ -61,6 +61,10 @@ func (o *backupKeyOptions) run(c *cli.Context) error {
 	if o.makeNew || o.setFile != "" {
 		return o.change(c)
 	}
+	return o.show(c)
+}
+
+func (o *backupKeyOptions) show(c *cli.Context) error {
 	keys, err := backup.StoredKeys(o.dataDir)
 	if err != nil {
 		return err
@@ -108,8 +112,11 @@ func (o *backupKeyOptions) change(c *cli.Context) error {
 			"goes on writing with its former key: %w", key.ID(), err)
 		return ui.Hint(err, "a forced claim needs no more; otherwise repeat this when etcd has a leader")
 	}
-	return o.print(c, keys,
-		"later backups use key "+key.ID()+": save the output of `twok backup key`\n")
+	fmt.Fprintln(c.App.ErrWriter, "later backups use key", key.ID())
+	if o.makeNew {
+		return o.show(c)
+	}
+	return o.print(c, keys, "")
 }
 
 // name makes a key that of the pair.

@@ -9,12 +9,14 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"github.com/urfave/cli/v2"
 
 	"twok/internal/daemon/setting"
 	"twok/internal/pair/backup"
 	"twok/internal/pair/backup/logcopy"
 	"twok/internal/pair/recordtext"
+	"twok/internal/redact"
 	"twok/internal/ui"
 )
 
@@ -161,6 +163,10 @@ func (o *backupListOptions) run(c *cli.Context) error {
 	if o.json {
 		return ui.PrintJSON(c.App.Writer, listingOf(repo, items))
 	}
+	if len(items) == 0 {
+		fmt.Fprintf(c.App.ErrWriter, "%s has no backups; compare it with the agents' --backup\n",
+			ui.Printable(redact.URLs(o.backups.url)))
+	}
 	return listingOf(repo, items).print(c.App.Writer, time.Now())
 }
 
@@ -222,7 +228,7 @@ func (o *backupDeleteOptions) settings() setting.Set {
 
 func (o *backupDeleteOptions) run(c *cli.Context) error {
 	if c.NArg() != 1 {
-		return ui.UsageError("name one snapshot, segment or pair, after the flags")
+		return ui.UsageError("name one snapshot, segment or pair")
 	}
 	repo, items, err := o.list(c)
 	if err != nil {
@@ -232,8 +238,13 @@ func (o *backupDeleteOptions) run(c *cli.Context) error {
 	if len(doomed) == 0 {
 		return ui.Hint(fmt.Errorf("there is no backup %q", c.Args().First()), "see `twok backup list`")
 	}
+	if own := o.ownRecord(c.Context); own.CreatedAt != 0 && backup.PairOf(own) == c.Args().First() {
+		return ui.Hint(errors.New("these are all backups of the pair that uses this record"),
+			"lower --backup-keep, or delete single snapshots")
+	}
 	if !o.yes {
-		action := fmt.Sprintf("delete %d objects for good", len(doomed))
+		action := fmt.Sprintf("delete %s of pair %s for good", english.Plural(len(doomed), "object", ""),
+			ui.Printable(doomed[0].Pair))
 		if err := ui.Confirm(c.Context, c.App.Reader, c.App.ErrWriter, "delete", action); err != nil {
 			return ui.Hint(ui.WithCode(err, exitDeclined), "type the word, or pass --yes")
 		}
@@ -242,7 +253,7 @@ func (o *backupDeleteOptions) run(c *cli.Context) error {
 		return err
 	}
 	if !o.json {
-		_, err = fmt.Fprintf(c.App.Writer, "deleted %d objects\n", len(doomed))
+		_, err = fmt.Fprintf(c.App.Writer, "deleted %s\n", english.Plural(len(doomed), "object", ""))
 		return err
 	}
 	var names []string

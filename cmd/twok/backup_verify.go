@@ -82,7 +82,7 @@ func (o *backupVerifyOptions) run(c *cli.Context) error {
 
 // ownRecord is the arbiter's, or else has the ID that this member's agent has read last. Without
 // either, the store must have only one pair.
-func (o *backupVerifyOptions) ownRecord(ctx context.Context) arbiter.Record {
+func (o *storeOptions) ownRecord(ctx context.Context) arbiter.Record {
 	if o.arbiter != "" {
 		o.timeout = forceTimeout
 		if _, stored, err := o.openRecord(ctx); err == nil {

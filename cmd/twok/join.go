@@ -9,6 +9,7 @@ import (
 	"twok/internal/daemon/setting"
 	"twok/internal/install"
 	"twok/internal/install/grow"
+	"twok/internal/pair/backup"
 	"twok/internal/textfile"
 	"twok/internal/ui"
 )
@@ -64,6 +65,9 @@ func refuseSecrets(args []string) error {
 	case slices.ContainsFunc(args, install.HasJoinToken):
 		return ui.Hint(ui.UsageError(text, "a join token"),
 			"pass --join without a value and paste the token at the prompt, or use --join-file")
+	case slices.ContainsFunc(args, backup.HasKey):
+		return ui.Hint(ui.UsageError(text, "a backup key"),
+			"pass the name of a file with the key, or /dev/stdin")
 	case slices.ContainsFunc(args, grow.HasInvitation):
 		return ui.Hint(ui.UsageError(text, "an invitation"),
 			"pass --invitation without a value and paste it at the prompt, or use --invitation-file")

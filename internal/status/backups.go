@@ -49,12 +49,12 @@ func (b *Backups) text(now time.Time) string {
 	if b == nil {
 		return ""
 	}
-	text := "No backup is known yet."
+	text := "The agents have not seen a backup since their start: see twok backup list."
 	if !b.SnapshotAt.IsZero() {
 		text = fmt.Sprintf("The last backup was taken %s.", recordtext.Age(b.SnapshotAt.UnixMilli(), now))
 	}
 	if b.CopiesLog {
-		text += " The survivor copies its newest writes there each second."
+		text += " The survivor copies its newest writes to the backups each second."
 	}
 	return text + "\n"
 }

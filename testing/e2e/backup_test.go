@@ -52,8 +52,19 @@ func TestBackupSchedule(t *testing.T) {
 				p.Errorf("the other member shows another key")
 			}
 		})
+		p.step("mistakes are refused", func() {
+			if out := p.backup(1, "a", "delete", "--yes", "--arbiter", p.Arbiter, first.Pair); !strings.Contains(out, "all backups of the pair") {
+				p.Errorf("the pair's own backups: %s", out)
+			}
+			secret := strings.Fields(p.backup(0, "a", "key"))[5]
+			if out := p.backup(2, "a", "list", "--backup-key-file", secret); strings.Contains(out, secret) {
+				p.Errorf("the key is repeated")
+			}
+		})
 		p.step("a new key reaches both members", func() {
-			p.backup(0, "b", "key", "--new", "--endpoints", p.Site("b").ClientURL)
+			if out := p.backup(0, "b", "key", "--new", "--endpoints", p.Site("b").ClientURL); strings.Count(out, "AGE-SECRET") != 2 {
+				p.Errorf("--new does not print both keys")
+			}
 			lab.Until(p, "the snapshots have the new key", func() bool {
 				return p.items(backup.Snapshots)[0].KeyID != first.KeyID
 			})

@@ -178,7 +178,8 @@ func copySnapshot(path string, to *os.File) (Content, error) {
 	}
 	if !info.Mode().IsRegular() || info.Size()%512 != sha256.Size { // as etcdutl tests it
 		return Content{}, ui.Hint(fmt.Errorf("%s is truncated, or is not an etcd snapshot", path),
-			"pass a file that `etcdctl snapshot save` has written")
+			"pass a file that `etcdctl snapshot save` has written; for one of twok's backups, pass its "+
+				"place as --backup, and its ID")
 	}
 	var g errgroup.Group
 	g.Go(func() error {

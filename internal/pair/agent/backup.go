@@ -14,6 +14,7 @@ import (
 	"twok/internal/pair/backup"
 	"twok/internal/pair/backup/keeper"
 	"twok/internal/pair/control"
+	"twok/internal/ui"
 )
 
 // startKeeper makes backups until ctx ends. Nobody waits for its end, because a directory's mount
@@ -74,7 +75,8 @@ func (a *Agent) serveBackup(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var saved backup.Item
-	err := errors.New("the agent has no --backup, or is not in the mode enforce")
+	err := ui.Hint(errors.New("the agent makes no backups"),
+		"give it --backup, and run it in the mode enforce")
 	if k := a.keeper.Load(); k != nil {
 		saved, err = k.SaveNow(r.Context(), q.Rate)
 		a.requestReport()
@@ -82,6 +84,7 @@ func (a *Agent) serveBackup(w http.ResponseWriter, r *http.Request) {
 	answer := control.BackupAnswer{Saved: saved}
 	if err != nil {
 		answer.Error = err.Error()
+		answer.Remedy = keeper.RemedyFor(err)
 	}
 	_ = json.NewEncoder(w).Encode(answer) // it fails if the command has gone
 }

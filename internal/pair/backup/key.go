@@ -58,8 +58,14 @@ func ParseKeys(text string) (keys Keys, err error) {
 	return keys, nil
 }
 
+// HasKey tells a text with a key from the name of a file.
+func HasKey(text string) bool { return strings.Contains(text, "AGE-SECRET-KEY-1") }
+
 // ReadKeys reads a file that Text has written.
 func ReadKeys(path string) (Keys, error) {
+	if HasKey(path) { // from a variable; an error would repeat it
+		return nil, errors.New("it has a key in place of a file's name")
+	}
 	text, err := textfile.Read(path)
 	if err != nil {
 		return nil, err

@@ -15,6 +15,7 @@ import (
 	"twok/arbiter"
 	"twok/internal/pair/backup"
 	"twok/internal/pair/maintain"
+	"twok/internal/ui"
 )
 
 // The routes. All take POST.
@@ -68,8 +69,8 @@ type BackupRequest struct {
 
 // BackupAnswer has a snapshot, an error, or both if only the deletion of older ones has failed.
 type BackupAnswer struct {
-	Saved backup.Item
-	Error string
+	Saved         backup.Item
+	Error, Remedy string
 }
 
 // Backup returns when the agent has saved a snapshot, or has failed to.
@@ -85,7 +86,7 @@ func Backup(ctx context.Context, dataDir string, q BackupRequest) (backup.Item, 
 		err = json.Unmarshal(body, &a)
 	}
 	if err == nil && a.Error != "" {
-		err = errors.New(a.Error)
+		err = ui.Hint(errors.New(a.Error), a.Remedy)
 	}
 	return a.Saved, err
 }

@@ -54,6 +54,8 @@ const (
 	aloneInterval = time.Hour
 	// rejoinPatience is how long a rejoin may hold a snapshot back.
 	rejoinPatience = 15 * time.Minute
+	// basePatience is the same while the newest writes have no copy without that snapshot.
+	basePatience = 20 * time.Second
 )
 
 // view is all that the schedule depends on.
@@ -78,8 +80,12 @@ func (v view) age() time.Duration {
 // isDue says whether this member should save a snapshot now. The follower does so when the leader
 // is half an interval late, because the leader may lack the setting or the way to the store.
 func (v view) isDue() bool {
+	patience := rejoinPatience
+	if v.needsBase {
+		patience = basePatience
+	}
 	switch {
-	case !v.serves(), v.HasLearner && v.now.Sub(v.learnerSince) < rejoinPatience:
+	case !v.serves(), v.HasLearner && v.now.Sub(v.learnerSince) < patience:
 		return false
 	case v.Alone:
 		isOfEarlierClaim := v.last.Generation < v.Generation && v.now.Sub(v.aloneSince) >= aloneAfter

@@ -40,6 +40,7 @@ func TestIsDue(t *testing.T) {
 		{"each hour while alone", changes{alone(0), aged(time.Hour)}, true, false},
 		{"the copy needs a base", changes{alone(0), func(v *view) { v.needsBase = true }}, true, false},
 		{"a rejoin goes first", changes{alone(time.Hour), learner(time.Minute)}, false, false},
+		{"but not for long without a copy", changes{alone(time.Hour), learner(time.Minute), func(v *view) { v.needsBase = true }}, true, false},
 		{"unless it is stuck", changes{alone(time.Hour), learner(time.Hour)}, true, false},
 	} {
 		v := view{Standing: Standing{Origin: backup.Origin{Pair: "p", Generation: 1, Member: 1}, Leader: 1},

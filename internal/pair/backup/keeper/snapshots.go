@@ -65,6 +65,8 @@ func (k *Keeper) retryAfter(err error, failedFor time.Duration) time.Duration {
 	return max(min(failedFor, listInterval), leastRetry)
 }
 
+var errNoStanding = errors.New("this member accepts no writes, or is not bound to a record")
+
 // attempt says how a snapshot is to be saved.
 type attempt struct {
 	rate           uint64
@@ -90,7 +92,7 @@ func (k *Keeper) round(ctx context.Context, a attempt) (saved backup.Item, err e
 	defer k.saving.Unlock()
 	standing := k.look().Standing
 	if !standing.serves() {
-		return saved, errors.New("this member accepts no writes, or is not bound to a record")
+		return saved, errNoStanding
 	}
 	ctx, cancel := k.while(ctx, func(s Standing) bool {
 		hasLostRecord := standing.SeesRecord && !s.SeesRecord

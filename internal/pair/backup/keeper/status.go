@@ -10,6 +10,7 @@ import (
 
 	"twok/internal/pair/agentreport"
 	"twok/internal/pair/backup"
+	"twok/internal/pair/backup/logcopy"
 	"twok/internal/pair/backup/objects"
 	"twok/internal/redact"
 	"twok/internal/ui"
@@ -39,7 +40,9 @@ func (f *failure) note(log *zap.Logger, err error) {
 		return
 	}
 	f.err = err
-	if now.Sub(f.since) >= time.Second { // each start and each election makes a call fail
+	// Each start and each election makes a call fail, and a new member has to wait for the key.
+	if now.Sub(f.since) >= time.Second && !errors.Is(err, backup.ErrNoKey) ||
+		now.Sub(f.since) >= copyPatience {
 		f.shownAt = now
 		log.Warn("backups fail", zap.Error(err))
 	}
@@ -88,13 +91,20 @@ func (k *Keeper) Status() agentreport.Backup {
 	}
 	if err != nil {
 		b.Problem = ui.OneLine(err.Error())
-		b.Remedy = remedyFor(err) + "; " + Page
+		b.Remedy = RemedyFor(err)
 	}
 	return b
 }
 
+// RemedyFor says what to do about an error of a keeper.
+func RemedyFor(err error) string { return remedyFor(err) + "; " + Page }
+
 func remedyFor(err error) string {
 	switch {
+	case errors.Is(err, logcopy.ErrNoBase):
+		return "wait for the snapshot from which the copy goes on, or run `twok backup now`"
+	case errors.Is(err, errDisturbed), errors.Is(err, errNoStanding):
+		return "see `twok status`, and try again"
 	case errors.Is(err, backup.ErrNoKey):
 		return "start the other member's agent with --backup, or run `twok backup key --set FILE` " +
 			"with the saved key, or `twok backup key --new`"
