@@ -22,11 +22,11 @@ import (
 const KeyFile = "twok-backup.key"
 
 // Key encrypts and authenticates backups. Its text is an identity of age.
-type Key struct{ identity *age.X25519Identity }
+type Key struct{ identity *age.HybridIdentity }
 
 // NewKey returns a random key.
 func NewKey() (Key, error) {
-	identity, err := age.GenerateX25519Identity()
+	identity, err := age.GenerateHybridIdentity()
 	return Key{identity}, err
 }
 
@@ -45,10 +45,10 @@ type Keys []Key
 // ParseKeys reads a file of identities, as age does. Its errors do not repeat the text.
 func ParseKeys(text string) (keys Keys, err error) {
 	for i, line := range textfile.Entries(text) {
-		identity, err := age.ParseX25519Identity(strings.TrimSpace(line))
+		identity, err := age.ParseHybridIdentity(strings.TrimSpace(line))
 		if err != nil {
-			return nil, fmt.Errorf("key %d is damaged, or is no backup key: a key has 74 characters, "+
-				"and begins with AGE-SECRET-KEY-1", i+1)
+			return nil, fmt.Errorf("key %d is damaged, or is no backup key: a key has 77 characters, "+
+				"and begins with AGE-SECRET-KEY-PQ-1", i+1)
 		}
 		keys = keys.With(Key{identity})
 	}
@@ -59,7 +59,7 @@ func ParseKeys(text string) (keys Keys, err error) {
 }
 
 // HasKey tells a text with a key from the name of a file.
-func HasKey(text string) bool { return strings.Contains(text, "AGE-SECRET-KEY-1") }
+func HasKey(text string) bool { return strings.Contains(text, "AGE-SECRET-KEY-") }
 
 // ReadKeys reads a file that Text has written.
 func ReadKeys(path string) (Keys, error) {

@@ -33,7 +33,7 @@ type Sharing struct {
 	// OnGiven is called with the ID of each member that has got the keys.
 	OnGiven func(member string)
 
-	asking *age.X25519Identity // nil: this process has not asked
+	asking *age.HybridIdentity // nil: this process has not asked
 }
 
 // Round does what is due: it makes the pair's first key, asks for a missing one, or answers a
@@ -106,7 +106,7 @@ func (s *Sharing) ask(ctx context.Context, c *clientv3.Client, name string,
 		}
 		return StoreKeys(s.DataDir, keys...)
 	}
-	asking, err := age.GenerateX25519Identity()
+	asking, err := age.GenerateHybridIdentity()
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +136,7 @@ func (s *Sharing) answer(ctx context.Context, c clientv3.KV, request *mvccpb.Key
 	keys Keys) error {
 	name := string(request.Key)
 	member, isRequest := strings.CutPrefix(name, requestPrefix)
-	recipient, err := age.ParseX25519Recipient(string(request.Value))
+	recipient, err := age.ParseHybridRecipient(string(request.Value))
 	if isAnswered := err != nil; isAnswered || !isRequest {
 		return nil
 	}

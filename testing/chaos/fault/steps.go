@@ -47,6 +47,7 @@ var testedElsewhere = map[string]string{
 	"agent/halt/":        "a signal to an etcd that has handed over, and no state of the agent's",
 	"agent/evict/":       "a signal to a stray etcd, which the next agent looks for again",
 	"leader/":            "twok leader is not for a pair: TestLeaderInterruptedMove of testing/e2e/sites",
+	"restore/":           "twok restore, which a person runs: TestRestoreIsKilled",
 	"wal/undo/":          "TestUndo of walsurgery",
 	"wal/segment/":       "a forced claim where directories cannot be exchanged: TestForcedInPlaceKilled of testing/e2e",
 	"bump/":              "the database of a forced claim: TestForcedKilled of testing/e2e",

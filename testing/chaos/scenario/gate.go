@@ -31,6 +31,7 @@ var gate = []string{
 	"sick-full-link/follower/3.7/serve/signal",
 	"auth/pair/3.7/etcd/supervise",
 	"snapshot/pair/3.5/s3/supervise",
+	"survivor-destroyed/follower/3.7/serve/supervise",
 	"drain/leader/3.6/serve/supervise",
 	"step-claim-append-before/leader/3.5/serve/signal",
 	"step-live-send-removal-after/follower/3.6/serve/signal",
