@@ -175,6 +175,7 @@ var recordings = []recorded{
 	{"TwokCertificateEnds", "9m", "11m", map[string]string{
 		`twok_certificate_expiry_timestamp_seconds{instance="a"}`: "1200000x200",
 	}},
+	{"TwokBackupsFail", "4m", "6m", map[string]string{`twok_backup_failing{instance="a"}`: rests}},
 	{"TwokSetAside", "59m", "61m", map[string]string{`twok_set_aside_bytes{instance="a"}`: rests}},
 	{"TwokAgentGone", "4m", "6m", map[string]string{`up{job="twok",instance="b"}`: "0x200"}},
 	{"TwokAgentGone", "4m", "6m", map[string]string{`up{job="twok",instance="a"}`: "_x200"}},
@@ -357,6 +358,7 @@ func TestAlertsAndDashboardOnAPair(t *testing.T) {
 	}
 	pair := lab.StartPair(t, "3.7", func(c *lab.Config) {
 		c.AgentFlags = append(c.AgentFlags, "--notify-url-file", webhook)
+		c.BackUp = true
 		if c.TLS = tls; *picture != "" {
 			c.ClaimAfter, c.HeadStart = 0, 0 // as by default
 		}
