@@ -2,13 +2,17 @@ package e2e
 
 import (
 	"bytes"
+	"errors"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"twok/internal/pair/backup"
 	"twok/testing/lab"
@@ -143,4 +147,39 @@ func (p *backedUp) unlisted() (names []string) {
 		return err
 	}))
 	return names
+}
+
+// Both agents start together. The one that loses keeps no key of its own, which a person could save
+// in place of the pair's.
+func TestBackupKeyIsMadeOnce(t *testing.T) {
+	on(t, "3.7", func(t *testing.T, minor string) {
+		p := forcing(t, minor)
+		ctx := p.WaitContext()
+		for range 20 {
+			var both sync.WaitGroup
+			dirs := []string{t.TempDir(), t.TempDir()}
+			for i, site := range lab.Sites {
+				client, sharing := p.Client(site), backup.Sharing{DataDir: dirs[i]}
+				both.Go(func() {
+					if _, err := sharing.Round(ctx, client, uint64(i)); err != nil && !errors.Is(err, backup.ErrNoKey) {
+						t.Error(err)
+					}
+				})
+			}
+			both.Wait()
+			named, err := p.Client("a").Get(ctx, backup.KeyIDKey)
+			p.Must(err)
+			a, err := backup.StoredKeys(dirs[0])
+			p.Must(err)
+			b, err := backup.StoredKeys(dirs[1])
+			p.Must(err)
+			if keys := a.With(b...); len(keys) != 1 || keys[0].ID() != string(named.Kvs[0].Value) || named.Kvs[0].Lease != 0 {
+				t.Fatalf("the members have stored %d keys, and etcd has %v", len(keys), named.Kvs[0])
+			}
+			for _, site := range lab.Sites { // a round reads its own member's copy
+				_, err = p.Client(site).Delete(ctx, backup.Prefix, clientv3.WithPrefix())
+				p.Must(err)
+			}
+		}
+	})
 }

@@ -25,7 +25,7 @@ const (
 	requestPrefix = Prefix + "request/"
 )
 
-const requestTTL = 60
+const leaseTTL = 60
 
 // Sharing gives both members the same key. The arbiter's site takes no part in that.
 type Sharing struct {
@@ -71,23 +71,31 @@ func (s *Sharing) Round(ctx context.Context, c *clientv3.Client, self uint64) (K
 	return Key{}, fmt.Errorf("this member has not got key %.12q from the other one: %w", id, ErrNoKey)
 }
 
-// propose names the pair's first key. It is stored before it is named, so that no crash loses it.
-func (s *Sharing) propose(ctx context.Context, c clientv3.KV, keys Keys) (Key, error) {
-	if len(keys) == 0 {
-		key, err := NewKey()
-		if err == nil {
-			keys, err = StoreKeys(s.DataDir, key)
-		}
-		if err != nil {
-			return Key{}, err
-		}
+// propose names the pair's first key. Only the member that wins the name stores its key, so that
+// neither has one that is not the pair's. Until then the name is leased: a crash frees it again.
+func (s *Sharing) propose(ctx context.Context, c *clientv3.Client, keys Keys) (key Key, err error) {
+	if len(keys) > 0 {
+		key = keys[len(keys)-1]
+	} else if key, err = NewKey(); err != nil {
+		return Key{}, err
 	}
-	key := keys[len(keys)-1]
-	done, err := c.Txn(ctx).If(clientv3.Compare(clientv3.CreateRevision(KeyIDKey), "=", 0)).
+	lease, err := c.Grant(ctx, leaseTTL)
+	if err != nil {
+		return Key{}, err
+	}
+	won, err := c.Txn(ctx).If(clientv3.Compare(clientv3.CreateRevision(KeyIDKey), "=", 0)).
+		Then(clientv3.OpPut(KeyIDKey, key.ID(), clientv3.WithLease(lease.ID))).Commit()
+	if err != nil {
+		return Key{}, err
+	}
+	if !won.Succeeded {
+		return Key{}, fmt.Errorf("the other member has made one first: %w", ErrNoKey)
+	}
+	if _, err := StoreKeys(s.DataDir, key); err != nil {
+		return Key{}, err
+	}
+	_, err = c.Txn(ctx).If(clientv3.Compare(clientv3.Value(KeyIDKey), "=", key.ID())).
 		Then(clientv3.OpPut(KeyIDKey, key.ID())).Commit()
-	if err == nil && !done.Succeeded {
-		err = fmt.Errorf("the other member has made one first: %w", ErrNoKey)
-	}
 	return key, err
 }
 
@@ -110,7 +118,7 @@ func (s *Sharing) ask(ctx context.Context, c *clientv3.Client, name string,
 	if err != nil {
 		return nil, err
 	}
-	lease, err := c.Grant(ctx, requestTTL)
+	lease, err := c.Grant(ctx, leaseTTL)
 	if err == nil {
 		_, err = c.Put(ctx, name, asking.Recipient().String(), clientv3.WithLease(lease.ID))
 	}
