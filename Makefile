@@ -76,7 +76,7 @@ dist: ## a release in dist/: archives, .deb, .rpm, image, manifests, chart, SBOM
 	@rm -rf dist
 	@go run ./build/dist --out dist --registry '$(REGISTRY)'
 
-publish: ## make dist, and a draft release with its files on GitHub; needs gh: make publish TAG=v0.5.0
+publish: ## make dist, and a draft release with its files on GitHub; needs gh: make publish TAG=v0.6.0
 	@build/publish.sh "$${TAG:-}"
 
 tools: ## build the pinned etcd releases, the other tools of the tests and the linter
