@@ -1,8 +1,6 @@
 package machines
 
 import (
-	"context"
-	"errors"
 	"strings"
 	"testing"
 
@@ -31,11 +29,7 @@ func backsUp(third *lab.Machine, members ...*lab.Machine) {
 
 // A pair that began beside the last release exports nothing until it is told to.
 func TestPackageUpgradeExportsNothing(t *testing.T) {
-	tools := func(ctx context.Context) error {
-		_, err := lab.ReleasedPackage(ctx, lastRelease)
-		return errors.Join(err, installTools(ctx))
-	}
-	if !alone(t, tools) {
+	if !alone(t, releaseTools) {
 		return
 	}
 	w := newInstallation(t, "3.7")
