@@ -3,6 +3,7 @@ package kubeadm
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"maps"
 	"os"
@@ -45,12 +46,11 @@ func command(ctx context.Context, argv ...string) (string, error) {
 func buildShared(ctx context.Context) error {
 	dir, dirErr := sharedDir()
 	containerd, runtimeErr := lab.Containerd(ctx, os.Stderr)
-	former, formerErr := lab.FormerKubeadm(ctx, os.Stderr)
 	current, currentErr := lab.Kubeadm(ctx, os.Stderr)
 	tools, toolsErr := lab.Keepalived(ctx, os.Stderr)
 	_, releasedErr := lab.ReleasedPackage(ctx, lastTwok)
 	helm, helmErr := lab.Helm(ctx, os.Stderr)
-	err := errors.Join(helmErr, dirErr, toolsErr, runtimeErr, formerErr, currentErr, releasedErr,
+	err := errors.Join(helmErr, dirErr, toolsErr, runtimeErr, currentErr, releasedErr,
 		lab.OnPath(ctx, os.Stderr, "nft", "ip"))
 	if err != nil {
 		return err
@@ -81,8 +81,20 @@ func buildShared(ctx context.Context) error {
 			return err
 		}
 	}
-	return errors.Join(buildRelease(ctx, filepath.Join(dir, formerRelease), former, "3.6", probe, nft),
-		buildRelease(ctx, filepath.Join(dir, currentRelease), current, "3.7", probe, nft))
+	if err := buildRelease(ctx, filepath.Join(dir, currentRelease), current, "3.7", probe, nft); err != nil {
+		return err
+	}
+	// Only one test upgrades Kubernetes, and a release takes a quarter of an hour to build.
+	flag.Parse()
+	selected, _, _ := strings.Cut(flag.Lookup("test.run").Value.String(), "/")
+	if upgrades, err := regexp.MatchString(selected, "TestKubeadmCommands"); !upgrades {
+		return err
+	}
+	former, err := lab.FormerKubeadm(ctx, os.Stderr)
+	if err != nil {
+		return err
+	}
+	return buildRelease(ctx, filepath.Join(dir, formerRelease), former, "3.6", probe, nft)
 }
 
 // buildRelease writes the images that a kubeadm asks for, with the pinned etcd of its line.
