@@ -51,7 +51,7 @@ func TestEveryFlagHasItsVariable(t *testing.T) {
 			issues := c.Name == "certificate" && name != "json"
 			ofBackups := slices.Contains([]string{"without-copy", "rate", "new", "set"}, name)
 			// TWOK_PEER_URL is where the agent dials, which need not be what etcd advertises.
-			ofRestore := c.Name == "restore" && slices.Contains([]string{"without-log", "name", "peer-url", "etcd-unit"}, name)
+			ofRestore := c.Name == "restore" && slices.Contains([]string{"with-log", "without-log", "name", "peer-url", "etcd-unit"}, name)
 			if slices.Contains(typed, name) || ofBackups || ofRestore || opensEtcd || issues || taken || c.Name == demoName {
 				want = nil
 			}

@@ -34,8 +34,8 @@ func restoreCommand() *cli.Command {
 
 Run this on one machine, if both members have lost their data or to roll the cluster back. Without
 an argument, it restores the pair's newest snapshot and the copied log that continues it. SNAPSHOT
-and PAIR are from "twok backup list": a snapshot is restored without the log, and a pair stands for
-its newest backup. FILE is from "etcdctl snapshot save".
+and PAIR are from "twok backup list": a snapshot gets the log only with --with-log, and a pair
+stands for its newest backup. FILE is from "etcdctl snapshot save".
 
 The command prepares the new data beside the old, shows what will be lost, and asks. Then it stops
 etcd, sets the old data aside, and starts etcd. The revision is raised, and older revisions are
@@ -65,6 +65,7 @@ type restoreOptions struct {
 	backups    backupOptions
 	join       joinOptions
 	target     restore.Target
+	withLog    bool
 	withoutLog bool
 	wait       time.Duration
 
@@ -75,6 +76,7 @@ type restoreOptions struct {
 
 func (o *restoreOptions) settings() setting.Set {
 	return slices.Concat(o.backups.settings(), o.join.settings(), setting.Set{
+		setting.Bool(&o.withLog, "with-log", "also apply the log that continues SNAPSHOT").Typed(),
 		setting.Bool(&o.withoutLog, "without-log", "restore the newest snapshot without the log").
 			Typed(),
 		setting.Text(&o.target.DataDir, "data-dir", "etcd's data directory").
@@ -134,6 +136,9 @@ func (o *restoreOptions) source(c *cli.Context) (s restore.Source, err error) {
 	hasStore := o.backups.url != "" || o.join.source(c) != nil
 	isPath := strings.Contains(name, "/") || name != "" && !hasStore && !backup.IsID(name)
 	if statErr == nil || isPath {
+		if o.withLog {
+			return s, ui.UsageError("--with-log is for a backup, and %s is a file", name)
+		}
 		s.File = name
 		return s, nil
 	}
@@ -141,7 +146,7 @@ func (o *restoreOptions) source(c *cli.Context) (s restore.Source, err error) {
 		return s, err
 	}
 	s.Name = name
-	s.WithLog = !o.withoutLog && !backup.IsID(name)
+	s.WithLog = o.withLog || !o.withoutLog && !backup.IsID(name)
 	s.Repository, err = o.backups.open(o.arbiter, cmp.Or(o.installed.DataDir, o.target.DataDir))
 	return s, err
 }
@@ -179,6 +184,8 @@ func (o *restoreOptions) run(c *cli.Context) (err error) {
 		return ui.UsageError("name at most one snapshot, pair or file")
 	case o.json && !o.yes:
 		return ui.UsageError("--json requires --yes, because it cannot prompt")
+	case o.withLog && o.withoutLog:
+		return ui.UsageError("--with-log and --without-log are mutually exclusive")
 	case o.wait < 0:
 		return ui.UsageError("--wait is %v: it must not be negative", o.wait)
 	}

@@ -315,6 +315,14 @@ func TestRestoreWithLog(t *testing.T) {
 			t.Errorf("%d acknowledged writes are lost", lost)
 		}
 
+		// The former history can still be had when the new one has a snapshot.
+		lab.Until(p, "the new history has a snapshot", func() bool {
+			return slices.ContainsFunc(p.items(backup.Snapshots), func(it backup.Item) bool { return it.ID() > id })
+		})
+		if got := p.restore("b", "--data-dir", p.TempDir(), "--with-log", id); got.Segments == 0 {
+			t.Errorf("restored %+v, want the log", got)
+		}
+
 		// A snapshot's ID stands for that snapshot alone. The revision goes on all the same.
 		newest = p.mark("a", "not saved")
 		if got := p.restore("b", "--override-live-survivor", id); got.Segments != 0 {

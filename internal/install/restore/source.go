@@ -58,7 +58,9 @@ func choose(items []backup.Item, name, pair string) (backup.Item, error) {
 	var err error
 	switch pairs := pairsOf(found); {
 	case len(all) == 0:
-		return backup.Item{}, ui.Hint(errors.New("the store has no snapshot"), "check --backup")
+		return backup.Item{}, ui.Hint(errors.New("the store has no snapshot"), "pass the former "+
+			"agents' --backup; on twok's arbiter server, `ls /var/lib/twok-arbiter/backups` shows the "+
+			"name at its end, to which `twok pair init` adds a random suffix")
 	case len(found) == 0 && name != "":
 		err = fmt.Errorf("there is no snapshot or pair %q", name)
 	case len(found) == 0:
