@@ -106,6 +106,11 @@ func (o *backupKeyOptions) change(c *cli.Context) error {
 	if _, err := backup.StoreKeys(o.dataDir, keys...); err != nil {
 		return err
 	}
+	if o.makeNew { // even if etcd is down, because the shell may have emptied the saved file
+		if err := o.show(c); err != nil {
+			return err
+		}
+	}
 	key = keys[len(keys)-1]
 	if err := o.name(c.Context, key); err != nil {
 		err = fmt.Errorf("this member has key %s now, and can read backups with it, but the pair "+
@@ -114,7 +119,7 @@ func (o *backupKeyOptions) change(c *cli.Context) error {
 	}
 	fmt.Fprintln(c.App.ErrWriter, "later backups use key", key.ID())
 	if o.makeNew {
-		return o.show(c)
+		return nil
 	}
 	return o.print(c, keys, "")
 }

@@ -65,6 +65,17 @@ func TestBackupSchedule(t *testing.T) {
 				p.Errorf("the key is repeated")
 			}
 		})
+		p.step("the manual's commands work", func() {
+			r := newReader(p.pair, "backup.md")
+			r.at("a", "export TWOK_BACKUP="+p.store+"\n"+r.block("backup key")+r.block("backup now"))
+			_, err := backup.ReadKeys(filepath.Join(p.Config.Dir, "backup.key"))
+			p.Must(err)
+		})
+		p.step("a new key is printed although etcd is down", func() {
+			_, out, _ := p.run("backup", "key", "--new", "--data-dir", p.TempDir(), "--endpoints", "http://127.0.0.1:1")
+			_, err := backup.ParseKeys(out)
+			p.Must(err)
+		})
 		p.step("a new key reaches both members", func() {
 			if out := p.backup(0, "b", "key", "--new", "--endpoints", p.Site("b").ClientURL); strings.Count(out, "AGE-SECRET") != 2 {
 				p.Errorf("--new does not print both keys")

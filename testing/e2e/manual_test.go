@@ -124,7 +124,8 @@ func TestOperationsAsPrinted(t *testing.T) {
 	r.restore()
 	r.recordLost()
 	for _, b := range r.blocks {
-		if !r.typed[b] && !strings.Contains(b, "twok restore") { // restore_test.go runs those
+		// restore_test.go and backup_test.go run those.
+		if !r.typed[b] && !strings.Contains(b, "twok restore") && !strings.Contains(b, "twok backup") {
 			t.Errorf("no test runs\n%s", b)
 		}
 	}

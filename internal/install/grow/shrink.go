@@ -16,6 +16,7 @@ import (
 	etcdapi "twok/internal/etcd/api"
 	"twok/internal/install"
 	"twok/internal/install/systemd"
+	"twok/internal/pair/backup"
 	"twok/internal/pair/digest"
 	"twok/internal/pair/force"
 	pairinvitation "twok/internal/pair/invitation"
@@ -65,6 +66,12 @@ func Leave(ctx context.Context, o Options) (Result, error) {
 	if _, err := os.Stat(string(paircert.Installed)); err == nil {
 		s.show("Delete the certificates and the CAs' keys in " + string(paircert.Installed) +
 			". An installed proxy keeps its certificate, and goes on working with the other member.")
+	}
+	// It is not deleted, because nothing shows that anybody else has it.
+	backupKey := filepath.Join(s.etcd.DataDir, backup.KeyFile)
+	if _, err := os.Stat(backupKey); err == nil {
+		s.show("Keep " + backupKey + ". It also opens later backups, until you run `twok backup key " +
+			"--new` on the other machine.")
 	}
 	if err := s.confirm(ctx, "take this member out"); err != nil || s.Print != nil {
 		return Result{}, err
