@@ -104,7 +104,7 @@ type kubeadmInstallOptions struct {
 
 func (o *kubeadmInstallOptions) settings() (own setting.Set) {
 	for _, s := range o.Agent {
-		if strings.HasPrefix(s.Name, "arbiter") || s.Name == "claim-after" ||
+		if strings.HasPrefix(s.Name, "arbiter") || s.Name == "claim-after" || s.Name == "insecure" ||
 			s.Name == notify.HeartbeatFlag || strings.HasPrefix(s.Name, "backup") {
 			own = append(own, s)
 		}

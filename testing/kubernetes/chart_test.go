@@ -66,6 +66,8 @@ func TestChartValues(t *testing.T) {
 		{"{preset: talos, monitoring: {alerts: true}}", "alert: TwokFalseProof", true},
 		{"{preset: talos, monitoring: {alerts: true, agent: true}}", `up{job="twok"}`, true},
 		{"{preset: talos, monitoring: {podMonitor: true}}", "replacement: twok-kubeadm", true},
+		{"{preset: talos, endpoints: {enabled: true}}", "--health-listen=127.0.0.1:7382", true},
+		{"{preset: talos, endpoints: {enabled: true}, monitoring: {ownScrape: true}}", "--health-listen=:7382", true},
 	} {
 		out, err := helm(t, nil, "template", c.values)
 		if (err == nil) != c.valid || !strings.Contains(out, c.want) {

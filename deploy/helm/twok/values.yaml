@@ -60,6 +60,8 @@ endpoints:
 # For the Prometheus operator.
 monitoring:
   podMonitor: false
+  # Without the PodMonitor, let a scrape job of your own reach the publishers' port 7382.
+  ownScrape: false
   alerts: false
   # Also cover the agents' static pods.
   agent: false

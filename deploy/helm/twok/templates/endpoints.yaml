@@ -23,7 +23,7 @@ spec:
           args:
             - endpoints
             - --mode={{ .Values.endpoints.mode }}
-            - --health-listen={{ if not .Values.monitoring.podMonitor }}127.0.0.1{{ end }}:7382
+            - --health-listen={{ if not (or .Values.monitoring.podMonitor .Values.monitoring.ownScrape) }}127.0.0.1{{ end }}:7382
             - --server={{ .Values.proxy.url }}
             - --port={{ splitList ":" .Values.apiserver | last }}
             - {{ print "--witness=" (.Values.endpoints.witness | default "") | quote }}
