@@ -25,7 +25,8 @@ const (
 	Joining       // it is a learner, or a survivor that waits for one
 )
 
-// stage lets a single member's agent be changed and upgraded.
+// stage lets the agent of a single member, or of a survivor, be changed and upgraded with all other
+// checks.
 func (in *installation) stage() Stage {
 	if in.options.Stage == InPair && (in.service.IsInstalled() || IsSupervising()) {
 		return Single

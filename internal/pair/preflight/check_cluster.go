@@ -55,8 +55,7 @@ func checkVoters(f *Facts) check.Result {
 	case f.isSingle():
 		return refuse(failover.OneMember.Remedy(), "%s: %s", failover.OneMember, names)
 	case len(e.Voters) < 2 && f.Arbiter.Alone:
-		return refuse("bring the other member back: it rejoins automatically once it is reachable",
-			"this member is alone: it has the only copy of the newest writes")
+		return refuse(aloneRemedy, "this member is alone: it has the only copy of the newest writes")
 	case len(e.Voters) < 2:
 		return refuse("", "only %s", names)
 	case len(e.Learners) > 0:
@@ -72,8 +71,13 @@ func (f *Facts) isSingle() bool {
 	return len(f.Etcd.Voters) == 1 && f.Etcd.Token == nil && !f.Etcd.HasToken && recordAgrees
 }
 
-// LacksSecondMember says whether a check refuses because the cluster has never been a pair.
-func LacksSecondMember(r check.Result) bool { return r.Remedy == failover.OneMember.Remedy() }
+const aloneRemedy = "bring the other member back: it rejoins automatically once it is reachable"
+
+// LacksSecondMember says whether a check refuses because the cluster has never been a pair, or
+// because the record lets this member lead alone.
+func LacksSecondMember(r check.Result) bool {
+	return r.Remedy == failover.OneMember.Remedy() || r.Remedy == aloneRemedy
+}
 
 func checkStoredMembers(f *Facts) check.Result {
 	switch {

@@ -160,14 +160,14 @@ func TestPackageUpgradeRefusals(t *testing.T) {
 
 	w.third.Run(newPackage)
 	w.same(w.third, files+"; "+pid("twok-arbiter"), func() {
-		w.third.Says(arbiterInstaller, 1, "nothing was installed", "TWOK_SERVE_CLIENT_CA")
+		w.third.Says(arbiterInstaller, 2, "nothing was installed", "TWOK_SERVE_CLIENT_CA")
 	})
 	w.third.Run("sed -i s/TWOK_CLIENT_CA/TWOK_SERVE_CLIENT_CA/ /etc/twok-arbiter/arbiter.env; " + arbiterInstaller)
 
 	for _, m := range w.members() {
 		m.Run(newPackage)
 		w.same(m.Machine, files+"; "+pid("twok-agent"), func() {
-			m.Says(agentInstaller, 1, "nothing was installed", "--insecure")
+			m.Says(agentInstaller, 2, "nothing was installed", "--insecure")
 		})
 		m.Run(agentInstaller + " --insecure")
 		w.armed()
