@@ -56,7 +56,7 @@ func TestPackageUpgradeExportsNothing(t *testing.T) {
 	w.b.Run(join)
 	w.armed()
 	for _, m := range w.members() {
-		m.Says("twok backup now", 1, "has no --backup")
+		m.Says("twok backup now", 1, "makes no backups")
 	}
 	if stored := w.third.Run(storedAtServer); stored != "" {
 		t.Errorf("the server has %s", stored)
