@@ -24,8 +24,9 @@ func (a *Agent) serveControl(ctx context.Context, dir fs.FileInfo) {
 	mux.HandleFunc("POST "+control.StartRoute, func(w http.ResponseWriter, r *http.Request) {
 		a.holdStart(r.Context())
 		// The hook prints this into the journal of etcd's unit, whose start may now take long.
-		if st := a.Status(); a.starting.latest.Load().WhyNot() != failover.None {
-			fmt.Fprintf(w, "etcd waits for the twok agent: %s: %s\n", st.Reason, st.Remedy)
+		// The status may not have the reason yet, while the machine boots.
+		if why := a.starting.latest.Load().WhyNot(); why != failover.None {
+			fmt.Fprintf(w, "etcd waits for the twok agent: %s: %s\n", why, why.Remedy())
 		}
 	})
 	mux.HandleFunc("POST "+control.AllowStartRoute, func(w http.ResponseWriter, _ *http.Request) {

@@ -100,7 +100,7 @@ var losses = []struct {
 		o.a.Says(o.pasting(join), 0, "runs: armed")
 	}},
 	{"record", both, func(o *operator) {
-		o.third.Run("systemctl stop twok-arbiter; rm /var/lib/twok-arbiter/*; systemctl start twok-arbiter")
+		o.third.Run("systemctl stop twok-arbiter; rm /var/lib/twok-arbiter/v.*; systemctl start twok-arbiter")
 		o.a.Says(o.told(o.a, "twok arbiter init --rebind"), 0)
 	}},
 	{"site, then the arbiter for good", both, func(o *operator) {
