@@ -240,8 +240,9 @@ func (p *pair) restartWhenFull() {
 	p.a.Run("sed -i /QUOTA/d /etc/default/etcd")
 	// The history cannot show this. If the alarm has come before the pair token, b is still the
 	// record's survivor, and its next claim continues the entry of the first hand-over.
-	p.same(p.a.Machine, "journalctl --output cat --identifier twok | grep -c 'handed over'",
-		func() { p.systemctl(p.a, "restart") })
+	const handOvers = `journalctl --output cat --identifier twok |
+		grep -cE '(^|"msg":")handed over: the other member leads alone'`
+	p.same(p.a.Machine, handOvers, func() { p.systemctl(p.a, "restart") })
 	if log := p.a.Run("journalctl --output cat -u etcd -u twok-etcd"); strings.Contains(log, "did not begin in time") {
 		p.Error("the stop has waited for a hand-over that cannot be made")
 	}
