@@ -31,6 +31,16 @@ func TestWhyNotStart(t *testing.T) {
 	}
 }
 
+func TestStartOfAState(t *testing.T) {
+	served := func(s *State) { s.Serving, s.Obs.FenceOnDisk = Admitted, Overridden }
+	vary(t, representative(Leaderless), func(s State) Reason { return s.Start().WhyNot() }, []variant[Reason]{
+		{"a member of a pair", unchanged, None},
+		{"a fence that is not on the disk yet", func(s *State) { s.Fence.Why = RolledBack }, RolledBack},
+		{"a fence beside an etcd that serves", func(s *State) { served(s); s.Obs.Running = true }, None},
+		{"after that etcd has ended", served, Overridden},
+	})
+}
+
 // stoppedSurvivor is the agent of a survivor whose etcd has ended.
 func stoppedSurvivor() State {
 	s := representative(Alone)
@@ -89,6 +99,7 @@ func TestStartCheckIsDue(t *testing.T) {
 		{"which has answered before", unasked(func(s *State) { s.Rec = recordOf(idA, "mine"); s.Obs.Token.Present = true }), false},
 		{"it is in use", unasked(func(s *State) { s.Obs.InUse = true }), false},
 		{"it was allowed", unasked(func(s *State) { s.Serving = Admitted }), false},
+		{"it has a second member by now", unasked(func(s *State) { s.Obs.Lone, s.Obs.FenceOnDisk = false, Founded }), false},
 		{"a survivor, and no arbiter", unasked(func(s *State) { s.Obs.Founded = false }), false},
 	})
 }
@@ -98,8 +109,42 @@ func TestPermitEndsWithItsData(t *testing.T) {
 	s.Permit = true
 	restored := s.Obs
 	restored.Founded, restored.Restored = true, true
-	s, _ = Step(s, Event{Kind: Tick, Ticks: 1, Obs: restored})
-	same(t, "the answer for a restored snapshot", s.Start().WhyNot(), StartWaits)
+	next, _ := Step(s, Event{Kind: Tick, Ticks: 1, Obs: restored})
+	same(t, "the answer for a restored snapshot", next.Start().WhyNot(), StartWaits)
+
+	keepsPermit := func(before Obs) func(State) bool {
+		return func(s State) bool { s.followStart(&before); return s.Permit }
+	}
+	vary(t, s, keepsPermit(s.Obs), []variant[bool]{
+		{"the same data", unchanged, true},
+		{"a new cluster", func(s *State) { s.Obs.Founded = true }, false},
+		{"a restored snapshot", func(s *State) { s.Obs.Restored = true }, false},
+		{"a member of a pair, and no arbiter", func(s *State) { s.Obs.Lone, s.RecStatus = false, Unavailable }, true},
+	})
+	s.Obs = restored
+	vary(t, s, keepsPermit(restored), []variant[bool]{
+		{"a permit for the restored snapshot", unchanged, true},
+		{"which needed no record", func(s *State) { s.RecStatus = Absent }, true},
+	})
+}
+
+func TestServing(t *testing.T) {
+	base := representative(Leaderless)
+	base.Obs.Running = true
+	serving := func(s State) Serving { s.followStart(&base.Obs); return s.Serving }
+	led := func(voters uint8) func(*State) {
+		return func(s *State) { s.Obs.Etcd, s.Obs.Voters.Count = EtcdHasLeader, voters }
+	}
+	vary(t, base, serving, []variant[Serving]{
+		{"a member of a pair", led(2), Admitted},
+		{"a learner", led(1), Admitted},
+		{"before its member list", led(0), NotServing},
+		{"with a permit", func(s *State) { led(0)(s); s.Permit = true }, Admitted},
+		{"an old list, and no leader", func(s *State) { s.Obs.Voters.Count = 2 }, NotServing},
+		{"a new agent finds it", func(s *State) { led(2)(s); s.Phase = Starting }, Inherited},
+		{"and sees it again", func(s *State) { led(2)(s); s.Serving = Inherited }, Inherited},
+		{"a new agent finds it silent", func(s *State) { s.Phase, s.Obs.Etcd = Starting, EtcdUnreachable }, NotServing},
+	})
 }
 
 func TestPermitCoversOneStart(t *testing.T) {
@@ -167,7 +212,15 @@ func TestWaitingEtcd(t *testing.T) {
 		{"before the locks", func(s *State) { s.RecStatus, s.Locked = Readable, false }, ends(Fenced, StartWaits, Stop)},
 		{"during a stop", func(s *State) { s.Obs.Lone, s.SiteAction = false, Stop }, ends(Fenced, StartWaits)},
 		{"the start was waived", func(s *State) { s.Obs.Waiver = WaivedByCommand }, starts},
+		{"but the other member leads alone", func(s *State) {
+			s.Obs.Waiver, s.Obs.Outranked = WaivedByCommand, true
+		}, ends(Fenced, SplitBrain)},
+		{"which waits for a read of the data", func(s *State) {
+			s.Obs.Outranked, s.SiteAction = true, ReadData
+		}, ends(Fenced, StartWaits)},
 	})
+	_, actions := reread(edited(base, func(s *State) { s.RecStatus = Readable }))
+	same(t, "the entry whose term is read", sole(t, actions).Index, base.Rec.Confirmed.Index)
 }
 
 // A lone member's etcd starts only if the record shows that it may (P38).
@@ -207,6 +260,9 @@ func TestStartCheck(t *testing.T) {
 		{"nobody has taken over", func(s *State) { s.Obs.ForcesNewCluster, s.Rec.Survivor = true, arbiter.Member{} }, StartWaits},
 		{"the other member was removed by hand", func(s *State) { s.Rec.Survivor = arbiter.Member{} }, None},
 		{"the data cannot be read", func(s *State) { rolledBack(s); s.Data.Problem = DataUnreadable }, None},
+		{"nor their token", func(s *State) {
+			s.Rec.WholeGeneration, s.Data.Problem = s.Rec.Generation, DataUnreadable
+		}, None},
 		{"a new cluster has got this record", func(s *State) { s.Obs.Founded = true }, None},
 		{"the other member leads alone too", func(s *State) { s.Obs.Outranked = true }, SplitBrain},
 		{"but an order names this one", func(s *State) { s.Obs.Outranked = true; orderFor(s, idA) }, None},
@@ -225,7 +281,19 @@ func TestStartCheck(t *testing.T) {
 		{"the data cannot be read", func(s *State) { s.Data.Problem = DataUnreadable }, Overridden},
 		{"it is of another cluster", func(s *State) { s.Rec.ClusterID++ }, StartWaits},
 		{"and there is no token", func(s *State) { s.Rec.ClusterID++; s.Tok = Token{} }, None},
+		{"not even if etcd forces a new cluster", func(s *State) {
+			s.Rec.ClusterID++
+			s.Tok, s.Obs.ForcesNewCluster = Token{}, true
+		}, None},
+		{"it forces this cluster, without a token", func(s *State) { s.Tok, s.Obs.ForcesNewCluster = Token{}, true }, StartWaits},
+		{"etcd has other flags by now", func(s *State) { s.Obs.Lone = false }, None},
+		{"the record is gone, and etcd was restored", func(s *State) { s.RecStatus, s.Obs.Founded = Absent, true }, None},
+		{"no token, and unreadable data", func(s *State) { s.Tok, s.Data.Problem = Token{}, DataUnreadable }, StartWaits},
 		{"the database has a newer token", func(s *State) { s.Tok.Generation = s.Rec.Generation }, None},
+		{"it has the token of the whole pair, and the record was raised since", func(s *State) {
+			s.Tok.Generation, s.Rec.WholeGeneration = s.Rec.Generation, s.Rec.Generation
+			s.Rec.Generation++
+		}, None},
 		{"the log has one", func(s *State) { s.Data.Tail.Generation = s.Rec.Generation }, None},
 		{"etcd has founded a new cluster", foundedAnew, Founded},
 		{"that cluster is in use", func(s *State) { foundedAnew(s); s.Obs.InUse = true }, None},
