@@ -133,4 +133,9 @@ func TestSharedTerm(t *testing.T) {
 		d := edited(baseData(), func(d *Data) { d.Token.Term, d.Commit = 4, commit })
 		same(t, "after a step-down", sharedTerm(rec, d), want)
 	}
+	led := edited(baseData(), func(d *Data) { d.Token.Term, d.Commit = 4, 101 })
+	same(t, "a member that has applied its removal",
+		sharedTerm(rec, edited(led, func(d *Data) { d.Confs.Self = false })), 6)
+	same(t, "a token of that term", sharedTerm(rec, edited(led, func(d *Data) { d.Token.Term = 6 })), 6)
+	same(t, "after elections without a leader", sharedTerm(claimAt(claimAt(baseRecord(), 5, 8), 5, 8), led), 5)
 }

@@ -74,6 +74,8 @@ func TestRestoredClusterOutranksOnlyAForgottenSurvivor(t *testing.T) {
 	}
 	survivor.Forgotten, restored.Forgotten = false, true
 	same(t, "the restored cluster stops", survivor.Outranks(restored), false)
+	survivor.Generation, restored.Forgotten = 4, false
+	same(t, "it stops for a reported claim", survivor.Outranks(restored), false)
 }
 
 // Rules: P16.
@@ -81,6 +83,7 @@ func TestRecordThatAMemberHasLeftDoesNotStopIt(t *testing.T) {
 	rec := Force(recordOf(idA, "own"), arbiter.Member{ID: idB}, "", "", Stamp{Nonce: "order"})
 	moved := Token{Present: true, RecordID: "newer", Cluster: rec.ClusterID, Generation: rec.Generation - 1}
 	same(t, "after its move", Supersedes(&rec, moved, idA), false)
+	same(t, "a member that never led by it", Supersedes(&rec, moved, idC), true)
 	moved.Generation--
 	same(t, "with a token from before the record's claims", Supersedes(&rec, moved, idA), true)
 }

@@ -74,6 +74,13 @@ func TestRefusedOperations(t *testing.T) {
 	same(t, "rows for the documents", len(Refusals()), len(refusals))
 }
 
+// A restart that may fail risks nothing once etcd has no leader (P22).
+func TestUntestedStartIsRiskedWithoutALeader(t *testing.T) {
+	m := machine{s: representative(Leaderless)}
+	m.s.Obs.NextStartUntested = true
+	same(t, "the refusal", m.refusal(ToRestartRaft), None)
+}
+
 // A claim by hand stops etcd, and goes on as an agent's claim does.
 func TestOffline(t *testing.T) {
 	known := Obs{Version: v36, PeerVersion: v37}
