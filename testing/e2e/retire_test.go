@@ -105,11 +105,13 @@ func (p *pair) stopsForSplitBrain(site string) {
 	p.ended(site)
 }
 
+func advertisingLocalhost(c *lab.Config) { c.AdvertiseLocalhost = true }
+
 // Nothing retires the old record, so only the two members can end this (P37).
 func TestForcedByAFormerRecord(t *testing.T) {
 	long(t)
 	on(t, "3.6", func(t *testing.T, minor string) {
-		m := moveAlone(forcing(t, minor))
+		m := moveAlone(forcing(t, minor, advertisingLocalhost))
 		kept := m.ledger(m.survivor)
 		pid := m.etcdPID(m.survivor)
 		lost := m.forceLeft()

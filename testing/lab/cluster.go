@@ -75,6 +75,9 @@ type Config struct {
 	Place *Place
 	// EtcdFlags are added at all sites.
 	EtcdFlags []string
+	// AdvertiseLocalhost gives each member of a pair a second client URL, which leads the other site
+	// back to itself, as the localhost of etcd's defaults does.
+	AdvertiseLocalhost bool
 
 	// Twok is the path of the twok binary.
 	Twok string

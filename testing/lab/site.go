@@ -52,6 +52,9 @@ func (s *Site) EtcdArgs() []string {
 		bin = s.overrides.etcd
 	}
 	m := s.member(bin)
+	if cfg.AdvertiseLocalhost {
+		m.AdvertisedClientURL += "," + s.c.sites[Other(s.Name)].ClientURL
+	}
 	for _, name := range s.c.names {
 		m.Initial = append(m.Initial, s.c.sites[name].member(bin))
 	}

@@ -103,12 +103,19 @@ func (p *Poller) otherPeerURLs() (urls []string) {
 func (p *Poller) otherLoneVoter(ctx context.Context, self uint64) (etcdapi.Member, error) {
 	ctx, cancel := context.WithTimeout(ctx, MemberTimeout)
 	defer cancel()
-	listed, _, err := etcdapi.First(ctx, p.otherPeerURLs(), p.cfg.Dialer.PeerMembers)
-	voters := slices.DeleteFunc(listed, func(m etcdapi.Member) bool { return m.Learner })
-	if len(voters) != 1 || voters[0].ID == self {
-		return etcdapi.Member{}, err
+	ask := func(ctx context.Context, url string) (etcdapi.Member, error) {
+		listed, err := p.cfg.Dialer.PeerMembers(ctx, url)
+		voters := slices.DeleteFunc(listed, func(m etcdapi.Member) bool { return m.Learner })
+		switch {
+		case len(voters) != 1:
+			return etcdapi.Member{}, err
+		case voters[0].ID == self:
+			return etcdapi.Member{}, etcdapi.ErrAnotherMember
+		}
+		return voters[0], nil
 	}
-	return voters[0], nil
+	voter, _, err := etcdapi.First(ctx, p.otherPeerURLs(), ask)
+	return voter, err
 }
 
 // compareTitles returns the zero value unless the other member leads alone, and has precedence.
@@ -150,8 +157,13 @@ func (p *Poller) SetForgotten(is bool) { p.forgotten.Store(is) }
 func titleOf(ctx context.Context, c Client, member uint64, own *failover.Obs,
 ) (failover.Title, error) {
 	st, err := c.Status(ctx)
-	if err != nil || st.Header.MemberId != member || st.Leader != member {
+	switch {
+	case err != nil:
 		return failover.Title{}, err
+	case st.Header.MemberId != member: // at localhost, which must not end the wait for the other URLs
+		return failover.Title{}, etcdapi.ErrAnotherMember
+	case st.Leader != member:
+		return failover.Title{}, nil
 	}
 	get, err := c.Get(ctx, pairtoken.Key, clientv3.WithSerializable())
 	if err != nil {

@@ -17,8 +17,8 @@ var readOnly = map[string]string{
 	"go.etcd.io/etcd/api/v3/etcdserverpb": "StatusResponse",
 	"go.etcd.io/etcd/client/v3":           "GetResponse MemberListResponse OpOption WithKeysOnly WithSerializable",
 	"twok/arbiter":                        "FormatID Record Version",
-	"twok/internal/etcd/api": "Alarms Configuration Denied Dialable First Leaderless Listed Member Minor NudgeKey " +
-		"RecordChanged SameMember Syncs WithRoots WrongScheme",
+	"twok/internal/etcd/api": "Alarms Configuration Denied Dialable ErrAnotherMember First Leaderless Listed Member " +
+		"Minor NudgeKey RecordChanged SameMember Syncs WithRoots WrongScheme",
 	"twok/internal/etcd/process":     "Flags Next Process Reader Recaller Service StartID",
 	"twok/internal/pair/agentreport": "IsPreferredOver ReadLocal Report",
 	"twok/internal/pair/member": "Changes ErrBehind ErrBusy ErrHeld Held LastV2Request " +
