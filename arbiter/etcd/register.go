@@ -144,6 +144,27 @@ func (r *Register) ClusterID(ctx context.Context) (uint64, error) {
 	return resp.Header.ClusterId, nil
 }
 
+// Mark overwrites the key, which must be a scratch key, and returns it with the revision of that
+// write. Two clusters that were founded with the same flags have the same ID, but only one of them
+// has this write. The classes are those of Read and CompareAndSwap.
+func (r *Register) Mark(ctx context.Context) (key string, revision int64, err error) {
+	_, v, err := r.Read(ctx)
+	if err != nil {
+		return "", 0, err
+	}
+	if err := r.CompareAndSwap(ctx, v, []byte("twok looks for this in its own etcd")); err != nil {
+		return "", 0, err
+	}
+	resp, err := r.get(ctx)
+	switch {
+	case err != nil:
+		return "", 0, fmt.Errorf("mark %s: %w", r.shown, err)
+	case len(resp.Kvs) == 0:
+		return "", 0, fmt.Errorf("mark %s: %w: it was deleted", r.shown, arbiter.ErrConflict)
+	}
+	return r.cfg.Key, resp.Kvs[0].ModRevision, nil
+}
+
 func (r *Register) get(ctx context.Context) (*pb.RangeResponse, error) {
 	var resp *pb.RangeResponse
 	err := r.send(ctx, opRange, func(ctx context.Context, kv pb.KVClient) (err error) {

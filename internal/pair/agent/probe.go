@@ -174,13 +174,10 @@ func wroteAtRevision(ctx context.Context, c *clientv3.Client, revision int64,
 		if err := resp.Err(); err != nil {
 			return false, fmt.Errorf("the local etcd's revision %d: %w", revision, err)
 		}
-		for _, e := range resp.Events {
-			if e.Kv.ModRevision != revision {
-				return false, nil
-			}
-			if match(e.Kv.Key) {
-				return true, nil
-			}
+		if len(resp.Events) > 0 { // etcd sends all events of a revision together
+			return slices.ContainsFunc(resp.Events, func(e *clientv3.Event) bool {
+				return e.Kv.ModRevision == revision && match(e.Kv.Key)
+			}), nil
 		}
 	}
 	return false, fmt.Errorf("the local etcd's revision %d: %w", revision, context.Cause(ctx))

@@ -30,10 +30,19 @@ func Circular(ctx context.Context, scratch arbiter.Register, g Guarded) error {
 	switch r := scratch.(type) {
 	case *etcd.Register:
 		id, err := r.ClusterID(ctx)
+		if err != nil || id != g.Cluster {
+			return err
+		}
+		// Each etcd that was founded with its defaults has the same ID.
+		key, revision, err := r.Mark(ctx)
 		if err != nil {
 			return err
 		}
-		if id == g.Cluster {
+		found, err := g.Wrote(ctx, revision, func(k []byte) bool { return string(k) == key })
+		if err != nil {
+			return err
+		}
+		if found {
 			return fmt.Errorf("%w: %s is the cluster %s, which this agent guards",
 				ErrCircular, r, arbiter.FormatID(id))
 		}
