@@ -28,12 +28,11 @@ func (in *installation) prepareStore() error {
 		in.dropStoreVariables(), in.restoreProxy(), in.acceptFormerArbiter())
 }
 
-// dropServerAccess is for a move from a server to an object store, which would refuse the former
-// token, and fail on the former CA.
+// dropServerAccess is for a move to another kind of store, which would refuse the former token, fail
+// on the former CA, or get the former password. A server's access may come from a join token.
 func (in *installation) dropServerAccess(scheme string) error {
 	former, err := in.service.Setting("arbiter")
-	isObjectStore := scheme == "s3" || stores.CloudVariables(scheme) != nil
-	if former == "" || !isObjectStore || strings.HasPrefix(stores.Normalize(former), scheme+":") {
+	if former == "" || strings.HasPrefix(scheme, "http") || schemeOf(former) == scheme {
 		return err
 	}
 	for _, name := range []string{"ca-file", "cert-file", "key-file", "token-file", "user",

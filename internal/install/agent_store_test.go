@@ -134,8 +134,9 @@ func TestJoinThroughAProxy(t *testing.T) {
 	}
 }
 
-func TestAnObjectStoreGetsNoServersToken(t *testing.T) {
-	for url, want := range map[string]string{"gs://b/pair": "", "s3://b/pair": "", "https://new/pair": "/ca/token"} {
+func TestAnotherKindOfStoreGetsNoServersToken(t *testing.T) {
+	for url, want := range map[string]string{"gs://b/pair": "", "s3://b/pair": "", "etcd://h:2379/pair": "",
+		"configmap://n/pair": "", "https://new/pair": "/ca/token"} {
 		in, _ := reinstalling(t, "TWOK_ARBITER=https://old/pair", "TWOK_ARBITER_CA_FILE=/ca", "TWOK_ARBITER_TOKEN_FILE=/token")
 		in.options.Values = map[string]string{"arbiter": url}
 		noError(t, in.storeGiven())
