@@ -32,7 +32,8 @@ func (p *Pair) voters() (voters []Member) {
 			newest = n
 		}
 	}
-	if newest == nil || p.Arbiter.Record != nil {
+	// The record of a pair that has grown stays, so that the members can be a pair again.
+	if rec := p.Arbiter.Record; newest == nil || rec != nil && namesLoneSurvivor(rec) {
 		return nil
 	}
 	for _, m := range p.Members {
