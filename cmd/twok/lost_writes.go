@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +13,6 @@ import (
 	"time"
 
 	"github.com/urfave/cli/v2"
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"twok/internal/daemon/setting"
 	etcdapi "twok/internal/etcd/api"
@@ -20,6 +20,7 @@ import (
 	"twok/internal/pair/lossnote"
 	"twok/internal/pair/lostwrites"
 	"twok/internal/pair/member"
+	"twok/internal/redact"
 	"twok/internal/ui"
 	"twok/walsurgery"
 )
@@ -148,7 +149,7 @@ func (o *lostWritesOptions) run(c *cli.Context) error {
 	defer l.Close()
 	l.ShowValues = o.showValues
 	if len(o.members.URLs) > 0 {
-		if err := o.compare(ctx, c, l); err != nil {
+		if err := o.compare(ctx, l); err != nil {
 			return err
 		}
 	}
@@ -234,32 +235,41 @@ func parsePosition(text string) (walsurgery.Position, error) {
 }
 
 // compare reads each key's present value from the survivor. ctx has the deadline of --timeout.
-func (o *lostWritesOptions) compare(ctx context.Context, c *cli.Context,
-	l *lostwrites.Listing) error {
+func (o *lostWritesOptions) compare(ctx context.Context, l *lostwrites.Listing) error {
 	dialer, urls, err := o.members.Resolve(ctx)
 	if err != nil {
 		return err
 	}
-	survivor, err := dialer.Reach(ctx, urls,
-		func(st *pb.StatusResponse) bool { return st.Leader != 0 && !st.IsLearner })
-	if err != nil {
-		return err
-	}
-	defer survivor.Close()
-	err = l.Compare(ctx, survivor)
+	err = compareAt(ctx, dialer, urls, l)
 	switch {
 	case errors.Is(err, lostwrites.ErrOtherCluster):
 		return ui.Hint(ui.WithCode(err, exitNotCompared),
 			"pass the --endpoints of the pair that this directory belonged to")
 	case err != nil:
-		probeCtx, cancel := context.WithTimeout(c.Context, time.Second)
-		defer cancel()
-		err = errors.Join(err, etcdapi.WrongScheme(probeCtx, urls[0]))
 		return ui.Hint(ui.WithCode(err, exitNotCompared),
 			"check --endpoints, certificates and user; without --endpoints the writes are listed, "+
 				"but not compared")
 	}
 	return nil
+}
+
+// compareAt first asks who responds, because --timeout is meant for a long comparison.
+func compareAt(ctx context.Context, d *etcdapi.Dialer, urls []string, l *lostwrites.Listing) error {
+	var causes []error
+	for _, a := range etcdapi.Survey(ctx, d, urls) {
+		if a.Err != nil || a.Leader == 0 || a.Learner {
+			cause := cmp.Or(a.Err, errors.New("it has no leader, or is a learner"))
+			causes = append(causes, fmt.Errorf("%s: %w", redact.URLs(a.URL), cause))
+			continue
+		}
+		survivor, err := d.Client(a.URL)
+		if err != nil {
+			return err
+		}
+		defer survivor.Close()
+		return l.Compare(ctx, survivor)
+	}
+	return errors.Join(causes...)
 }
 
 func lostWritesError(err error) error {

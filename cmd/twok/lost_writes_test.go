@@ -151,6 +151,10 @@ func TestLostWrites(t *testing.T) {
 		t.Fatalf("exit %d\n%s%s", code, out, errs)
 	}
 	empty := t.TempDir()
+	untrusted := httptest.NewUnstartedServer(nil)
+	untrusted.EnableHTTP2 = true
+	untrusted.StartTLS()
+	defer untrusted.Close()
 	for _, x := range []struct {
 		args []string
 		code int
@@ -167,6 +171,7 @@ func TestLostWrites(t *testing.T) {
 		{[]string{"--data-dir", c.Site("b").DataDir, "--fork", at}, exitDirInUse, "etcd runs"},
 		{[]string{"--data-dir", aside, "--against", empty}, exitNoWAL, "hint:"},
 		{[]string{"--data-dir", aside, "--fork", at, "--endpoints", "http://127.0.0.1:1", "--timeout", "1s"}, exitNotCompared, "hint: check --endpoints"},
+		{[]string{"--data-dir", aside, "--fork", at, "--endpoints", untrusted.URL}, exitNotCompared, "x509: certificate"},
 		{[]string{"--data-dir", aside, "--arbiter", unknown}, exitForkUnknown, "hint: try another source"},
 		{[]string{"--data-dir", aside, "--arbiter", "http://127.0.0.1:1/pair"}, exitUnavailable, "hint:"},
 		{[]string{"--data-dir", aside, "--arbiter", "nonsense"}, ui.ExitUsage, "--arbiter"},
