@@ -112,7 +112,7 @@ func (o *pairOptions) changePause(c *cli.Context, edit maintain.Edit) error {
 			Note   string `json:"note"`
 		}{rec.Pause, rec.Note})
 	}
-	text := "not paused: the agents protect the pair again within a few seconds"
+	text := "not paused: within a few seconds, a member can take over or rejoin again"
 	if rec.Pause {
 		text = ui.Printable(rec.Note) +
 			"\nno member takes over, rejoins or is promoted; twok resume ends this"

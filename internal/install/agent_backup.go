@@ -148,7 +148,8 @@ func (in *installation) backupRefusal(trial check.Result) error {
 		trial.Remedy = "the agent's user must be able to write there: mount the directory, or run " +
 			"`install -d -m 700 -o " + in.User.Name + " " + ui.ShellWord(dir) + "`; " + keeper.Page
 	}
-	return ui.Hint(errors.New("nothing was installed: --backup: "+trial.Detail), trial.Remedy)
+	cause := strings.TrimPrefix(trial.Detail, "--backup: ")
+	return ui.Hint(errors.New("nothing was installed: --backup: "+cause), trial.Remedy)
 }
 
 // allowBackupDirectory completes the plan's unit.

@@ -87,7 +87,8 @@ func checkLocks(f *Facts) check.Result {
 	case errors.Is(l.DB, fs.ErrNotExist):
 		return refuseWithoutBarring("start etcd once", "etcd has never run here: %v", l.DB)
 	case l.DB != nil:
-		return refuse("run the agent as etcd's user or as root", "%v", l.DB)
+		return refuse("etcd's user must own this file, which a tool that ran as root may have "+
+			"replaced; run the agent as that user or as root", "%v", l.DB)
 	case errors.Is(l.WAL, walsurgery.ErrNoWAL): // a rejoin makes one
 		return refuseWithoutBarring("", "%v", l.WAL)
 	case l.WAL != nil:
@@ -101,7 +102,8 @@ func checkLocks(f *Facts) check.Result {
 		return refuse("", "etcd (process %d) is running, but its lock on the WAL of this directory is "+
 			"not visible: is another directory mounted there for etcd?", p.PID)
 	case p.Running && p.Waiting:
-		return refuseWithoutBarring("see /proc/locks for the process that holds the lock",
+		return refuseWithoutBarring("if twok status shows that this member waits or is fenced, its "+
+			"agent holds the lock on purpose; otherwise see /proc/locks for the process that does",
 			"etcd (process %d) is waiting for the lock on its database", p.PID)
 	case p.Running:
 		return ok("held by etcd")
