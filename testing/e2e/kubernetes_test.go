@@ -26,6 +26,9 @@ func wanted(t *testing.T) {
 func kubernetes(t *testing.T, etcd string) *lab.Kubernetes {
 	t.Helper()
 	wanted(t)
+	if _, err := lab.KubeAPIServer(t.Context(), os.Stderr); err != nil { // a build exceeds the limit below
+		t.Fatal(err)
+	}
 	dir, err := os.MkdirTemp("", "twok-e2e-kubernetes-")
 	if err != nil {
 		t.Fatal(err)
