@@ -176,6 +176,31 @@ func TestPermitCoversOneStart(t *testing.T) {
 	same(t, "a permit after a restart that failed", s.Permit, false)
 }
 
+func TestWhatGivesAPermit(t *testing.T) {
+	permitAfter := func(part func(*machine)) func(State) bool {
+		return func(s State) bool { m := machine{s: s}; part(&m); return m.s.Permit }
+	}
+	permitted := func(s *State) { s.Permit = true }
+	vary(t, representative(Deciding), permitAfter(func(m *machine) { m.abortSection(Paused) }), []variant[bool]{
+		{"a claim that was refused", unchanged, true},
+		{"at a lone member", func(s *State) { s.Obs.Lone = true }, false},
+	})
+	wrongRaft := edited(representative(Alone), func(s *State) { s.Obs.Raft, s.RecStatus = RaftDiffers, Unavailable })
+	barred := func(s *State) { s.Obs.ChecksPending = true }
+	vary(t, wrongRaft, permitAfter((*machine).keepRaftRight), []variant[bool]{
+		{"a restart for the Raft configuration", unchanged, true},
+		{"which is refused", barred, false},
+		{"and takes no permit away", func(s *State) { barred(s); permitted(s) }, true},
+	})
+	s := edited(representative(Alone), permitted)
+	same(t, "a fence", permitAfter(func(m *machine) { m.keepDown(Clone) })(s), false)
+	s, _ = replied(s, Restart, Event{Outcome: Done})
+	same(t, "a restart that has worked", s.Permit, true)
+
+	s, _ = ticked(dueLiveClaim())
+	same(t, "a live claim accepts the etcd that runs", s.Serving, Admitted)
+}
+
 func TestWaitingEtcd(t *testing.T) {
 	base := stoppedSurvivor()
 	base.Phase, base.Locked, base.Fence.Why, base.Why = Fenced, true, StartWaits, StartWaits
@@ -188,6 +213,7 @@ func TestWaitingEtcd(t *testing.T) {
 		{"without the arbiter", unchanged, waits},
 		{"without the locks", func(s *State) { s.Locked = false }, ends(Fenced, StartWaits, Stop, ReadRecord)},
 		{"twok allow-start", func(s *State) { s.Obs.Waiver, s.RecStatus = WaivedByCommand, Absent }, starts},
+		{"during a stop", func(s *State) { s.Obs.Waiver, s.SiteAction = WaivedByCommand, Stop }, waits},
 		{"for a fenced member", func(s *State) { s.Obs.Waiver, s.Obs.FenceOnDisk = WaivedByCommand, Overridden }, waits},
 		{"the timeout", timedOut(unchanged), starts},
 		{"for a record that is gone", timedOut(func(s *State) { s.RecStatus = Absent }), waits},
@@ -209,6 +235,7 @@ func TestWaitingEtcd(t *testing.T) {
 		{"the arbiter is silent", unchanged, ends(Fenced, StartWaits)},
 		{"beside an earlier fence", func(s *State) { s.Obs.FenceOnDisk = Overridden }, ends(Fenced, Overridden)},
 		{"it answers", func(s *State) { s.RecStatus = Readable }, ends(Fenced, StartWaits, ReadData)},
+		{"and names the other member", func(s *State) { s.RecStatus = Readable; lostToB(s) }, ends(Fenced, StartWaits, ReadData)},
 		{"before the locks", func(s *State) { s.RecStatus, s.Locked = Readable, false }, ends(Fenced, StartWaits, Stop)},
 		{"during a stop", func(s *State) { s.Obs.Lone, s.SiteAction = false, Stop }, ends(Fenced, StartWaits)},
 		{"the start was waived", func(s *State) { s.Obs.Waiver = WaivedByCommand }, starts},
@@ -221,6 +248,19 @@ func TestWaitingEtcd(t *testing.T) {
 	})
 	_, actions := reread(edited(base, func(s *State) { s.RecStatus = Readable }))
 	same(t, "the entry whose term is read", sole(t, actions).Index, base.Rec.Confirmed.Index)
+
+	base.RecStatus, base.Data = Readable, baseData()
+	base.Data.Term, base.Data.Last = 6, arbiter.Position{Index: 110, Term: 6}
+	vary(t, base, afterData, []variant[ending]{
+		{"the data of the survivor", unchanged, starts},
+		{"of an overridden one", lostToB, ends(Fenced, Overridden)},
+	})
+}
+
+func TestStartCheckReadsTheDataWithoutARecord(t *testing.T) {
+	base := representative(Deciding)
+	base.Section, base.Obs.Lone, base.RecStatus = StartCheck, true, Absent
+	same(t, "the step", afterRead(base), ends(Deciding, None, ReadData))
 }
 
 // A lone member's etcd starts only if the record shows that it may (P38).

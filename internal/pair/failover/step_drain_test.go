@@ -29,6 +29,15 @@ func TestDrainEndsWithAnotherVoter(t *testing.T) {
 	same(t, "the flag", swap.Record.Drain, false)
 }
 
+func TestLearnerEndsTheHandOverOfItsSite(t *testing.T) {
+	s := representative(CatchingUp)
+	s.Rec.Drain, s.Rec.HandOver, s.Obs.Restarted = true, true, true
+	_, actions := reread(s)
+	swap := sole(t, actions)
+	same(t, "the action", swap.Kind, Swap)
+	same(t, "the flag", swap.Record.Drain, false)
+}
+
 func TestDrainIsClaimedOnlyInAWholePair(t *testing.T) {
 	base := representative(Leading)
 	base.Rec.Leaving = idB

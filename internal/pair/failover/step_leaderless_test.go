@@ -81,3 +81,12 @@ func TestClaimWait(t *testing.T) {
 		same(t, name, s.ClaimWait(), c.want)
 	}
 }
+
+// Only a claim that is about to read the record replaces the poll, and an order may have to wait.
+func TestRecordIsPolledBesideAnOrder(t *testing.T) {
+	s := representative(Leaderless)
+	s.NoLeader, s.RecordAge = 20, s.P.RecordBusy
+	orderFor(&s, idA)
+	_, actions := ticked(s)
+	same(t, "a read", asks(actions, ReadRecord), true)
+}

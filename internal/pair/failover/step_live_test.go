@@ -75,6 +75,18 @@ func TestEtcdDoesNotStepDownAfterTheSwap(t *testing.T) {
 	same(t, "the step", afterRead(s), ends(Leaderless, NoLeader))
 }
 
+func TestClaimIsSentAgainWithoutAStepDown(t *testing.T) {
+	mayClaim := func(m *machine) bool { return m.mayClaimLive(ByToken) }
+	same(t, "the answer", asking(mayClaim)(liveIn(Claiming)), true)
+}
+
+func TestUnreadableDataBesideALeader(t *testing.T) {
+	unreadable := func(s *State) { s.Obs.Etcd, s.Data.Problem = EtcdHasLeader, DataUnreadable }
+	same(t, "in a live claim", afterData(edited(liveIn(Deciding), unreadable)), ends(Leaderless, NoLeader))
+	same(t, "under the locks", afterData(edited(representative(Deciding), unreadable)),
+		ends(Releasing, DataUnreadable, Release))
+}
+
 func TestDataAreReadAgainAfterTheStepDown(t *testing.T) {
 	s := stalledLive(Deciding)
 	s.FreshRead = true

@@ -14,9 +14,16 @@ func TestAnnouncedStartWaitsForTheLocks(t *testing.T) {
 		{"it is fenced all the same", func(s *State) { s.Obs.BarringCheck, s.Phase = "wal-dir", Fenced }, true},
 		{"the record cannot be read", func(s *State) { s.RecStatus = Unavailable }, false},
 		{"the record names it", func(s *State) { s.Rec = recordOf(idA, "mine") }, false},
+		{"and its start has to be checked", func(s *State) { s.Rec, s.Obs.Lone = recordOf(idA, "mine"), true }, true},
 		{"its disk is empty", func(s *State) { s.Obs.Blank = true }, false},
 		{"it has rejoined", func(s *State) { s.Tok.Generation = s.Rec.Generation }, false},
 	})
+}
+
+func TestVerdictKeepsItsLocksWhileEtcdIsStopped(t *testing.T) {
+	s := representative(Fenced)
+	s.Obs.StartState, s.Obs.FenceOnDisk = StartStopped, Overridden
+	same(t, "it unlocks", asking((*machine).unlockIfHalted)(s), false)
 }
 
 func TestLoserStaysDown(t *testing.T) {
