@@ -28,8 +28,8 @@ func (in *installation) prepareStore() error {
 		in.dropStoreVariables(), in.restoreProxy(), in.acceptFormerArbiter())
 }
 
-// dropServerAccess is for a move to another kind of store, which would refuse the former token, fail
-// on the former CA, or get the former password. A server's access may come from a join token.
+// dropServerAccess is for a move to another kind of store, which would refuse the former token,
+// fail on the former CA, or get the former password. A server may have got its own by --join.
 func (in *installation) dropServerAccess(scheme string) error {
 	former, err := in.service.Setting("arbiter")
 	if former == "" || strings.HasPrefix(scheme, "http") || schemeOf(former) == scheme {
