@@ -144,10 +144,15 @@ func (r *Register) ClusterID(ctx context.Context) (uint64, error) {
 	return resp.Header.ClusterId, nil
 }
 
-// Mark overwrites the key, which must be a scratch key, and returns it with the revision of that
-// write. Two clusters that were founded with the same flags have the same ID, but only one of them
-// has this write. The classes are those of Read and CompareAndSwap.
+// Mark overwrites a scratch key, and returns it with the revision of that write. Two clusters that
+// were founded with the same flags have the same ID, but only one of them has this write.
+//
+// It refuses (ErrMisconfigured) a key without ".probe." in it, so that it never touches a record.
+// The other classes are those of Read and CompareAndSwap.
 func (r *Register) Mark(ctx context.Context) (key string, revision int64, err error) {
+	if !strings.Contains(r.cfg.Key, ".probe.") {
+		return "", 0, fmt.Errorf("mark %s: %w: not a scratch key", r.shown, arbiter.ErrMisconfigured)
+	}
 	_, v, err := r.Read(ctx)
 	if err != nil {
 		return "", 0, err

@@ -29,7 +29,8 @@ func (in *installation) prepareStore() error {
 }
 
 // dropServerAccess is for a move to another kind of store, which would refuse the former token,
-// fail on the former CA, or get the former password. A server may have got its own by --join.
+// fail on the former CA, or get the former password.
+// An HTTP arbiter is left out, because --join has already stored its CA and token.
 func (in *installation) dropServerAccess(scheme string) error {
 	former, err := in.service.Setting("arbiter")
 	if former == "" || strings.HasPrefix(scheme, "http") || schemeOf(former) == scheme {

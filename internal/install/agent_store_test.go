@@ -16,6 +16,7 @@ import (
 	"twok/arbiter/httpcas"
 	"twok/internal/authority"
 	"twok/internal/connect"
+	"twok/internal/daemon/setting"
 	"twok/internal/install/systemd"
 	"twok/internal/pair/stores"
 	"twok/testing/lab"
@@ -143,6 +144,21 @@ func TestAnotherKindOfStoreGetsNoServersToken(t *testing.T) {
 		if got := in.get("arbiter-ca-file") + in.get("arbiter-token-file"); got != want {
 			t.Errorf("%s: %q", url, got)
 		}
+	}
+}
+
+func TestAMoveToEtcdKeepsTheGivenCredentials(t *testing.T) {
+	in, _ := reinstalling(t, "TWOK_ARBITER=https://old/pair", "TWOK_ARBITER_CA_FILE=/ca", "TWOK_ARBITER_TOKEN_FILE=/token")
+	in.options.Values = map[string]string{"arbiter": "etcd://h:2379/pair"}
+	for flag, value := range map[string]string{"arbiter-ca-file": "/new-ca", "arbiter-user": "twok"} {
+		s := setting.Text(new(string), flag, "")
+		noError(t, s.Offer(setting.Variable(flag), value))
+		in.options.Settings = append(in.options.Settings, s)
+	}
+	noError(t, in.storeGiven())
+	got := in.get("arbiter-ca-file") + " " + in.get("arbiter-user") + " " + in.get("arbiter-token-file")
+	if got != "/new-ca twok " {
+		t.Errorf("CA, user and token: %q", got)
 	}
 }
 

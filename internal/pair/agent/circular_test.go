@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"twok/arbiter"
 	"twok/internal/pair/stores"
 	"twok/testing/lab"
 )
@@ -38,10 +39,15 @@ func TestStoreWithThePairsClusterID(t *testing.T) {
 	clusterOf(guarded) // so that it has another write at the revision of the mark
 
 	for _, c := range []struct {
-		store *lab.Node
-		want  error
-	}{{twin, nil}, {guarded, stores.ErrCircular}} {
-		url := strings.Replace(c.store.ClientURL, "http", "etcd", 1) + "/pair" + ScratchSuffix(1)
+		store  *lab.Node
+		suffix string
+		want   error
+	}{
+		{twin, ScratchSuffix(1), nil},
+		{guarded, ScratchSuffix(1), stores.ErrCircular},
+		{twin, "", arbiter.ErrMisconfigured}, // the record is never marked
+	} {
+		url := strings.Replace(c.store.ClientURL, "http", "etcd", 1) + "/pair" + c.suffix
 		scratch, err := stores.OpenWith(url, nil)
 		if err != nil {
 			t.Fatal(err)
