@@ -152,14 +152,18 @@ func (a *Agent) inspectArbiter(ctx context.Context, f *preflight.Facts) {
 	}
 	scratchID := a.stateFile.ScratchID(id)
 	arb := &f.Arbiter
+	// This member's agent may be probing under its own name.
+	suffix := ScratchSuffix(scratchID) + "-check"
 	if f.Etcd.Err == nil || a.cfg().Circular == nil {
-		a.inspector.Checks.SetCircular(a.checkCircular(ctx, scratchID, cluster))
+		err := a.checkCircular(ctx, suffix, cluster)
+		if arbiter.Class(err) == arbiter.ErrForbidden {
+			err = a.checkCircular(ctx, ScratchSuffix(scratchID), cluster)
+		}
+		a.inspector.Checks.SetCircular(err)
 	}
 	if a.cfg().Scratch == nil {
 		a.inspector.Checks.SetProbe(probe.Report{}, errors.New("no scratch key is available"))
 	} else {
-		// This member's agent may be probing under its own name.
-		suffix := ScratchSuffix(scratchID) + "-check"
 		rep, err := a.probe(ctx, suffix)
 		if arbiter.Class(err) == arbiter.ErrForbidden { // the store may allow exact names only
 			suffix = ScratchSuffix(scratchID)

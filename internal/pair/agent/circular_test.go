@@ -30,30 +30,33 @@ func TestStoreWithThePairsClusterID(t *testing.T) {
 		return put.Header.ClusterId
 	}
 	pair := stores.Guarded{Cluster: clusterOf(guarded),
-		Wrote: func(ctx context.Context, revision int64, match func([]byte) bool) (bool, error) {
-			return wroteAtRevision(ctx, guarded.Client(), revision, match)
+		Receives: func(ctx context.Context, write func() (stores.Mark, error)) (bool, error) {
+			return receives(ctx, guarded.Client(), func() (stores.Mark, error) {
+				clusterOf(guarded) // so that it has another write at the revision of the first mark
+				return write()
+			})
 		}}
 	if id := clusterOf(twin); id != pair.Cluster {
 		t.Fatalf("the cluster IDs are %x and %x", pair.Cluster, id)
 	}
-	clusterOf(guarded) // so that it has another write at the revision of the mark
-
-	for _, c := range []struct {
-		store  *lab.Node
-		suffix string
-		want   error
-	}{
-		{twin, ScratchSuffix(1), nil},
-		{guarded, ScratchSuffix(1), stores.ErrCircular},
-		{twin, "", arbiter.ErrMisconfigured}, // the record is never marked
-	} {
-		url := strings.Replace(c.store.ClientURL, "http", "etcd", 1) + "/pair" + c.suffix
+	check := func(store *lab.Node, suffix string, want error) {
+		t.Helper()
+		url := strings.Replace(store.ClientURL, "http", "etcd", 1) + "/pair" + suffix
 		scratch, err := stores.OpenWith(url, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := stores.Circular(lab.Context(t), scratch, pair); !errors.Is(err, c.want) {
-			t.Errorf("%s: %v, want %v", url, err, c.want)
+		if err := stores.Circular(lab.Context(t), scratch, pair); !errors.Is(err, want) {
+			t.Errorf("%s: %v, want %v", url, err, want)
 		}
 	}
+	check(twin, ScratchSuffix(1), nil)
+	check(guarded, ScratchSuffix(1), stores.ErrCircular)
+	check(twin, "", arbiter.ErrMisconfigured) // the record is never marked
+
+	// The twin's next revision, 4, is then one that the pair no longer has.
+	if _, err := guarded.Client().Compact(lab.Context(t), 6); err != nil {
+		t.Fatal(err)
+	}
+	check(twin, ScratchSuffix(1), nil)
 }

@@ -3,13 +3,11 @@ package agent
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"net/url"
 	"slices"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
 	"twok/arbiter"
@@ -66,7 +64,7 @@ func (a *Agent) probeStore(ctx context.Context) {
 		if scratchID == forbiddenID {
 			scratchID = member
 		}
-		err := a.checkCircular(ctx, scratchID, cluster)
+		err := a.checkCircular(ctx, ScratchSuffix(scratchID), cluster)
 		a.inspector.Checks.SetCircular(err)
 		if errors.Is(err, stores.ErrCircular) {
 			a.distrustStore("circular", err.Error(),
@@ -154,60 +152,6 @@ func (a *Agent) distrustStore(fault, what, remedy string) {
 	}
 	a.log.Error("the arbiter's store failed its probe: this member does not claim",
 		zap.String("fault", fault), zap.String("what", what), zap.String("remedy", remedy))
-}
-
-// wroteAtRevision is Guarded.Wrote. It watches from the revision on, because a range would read all
-// keys.
-func wroteAtRevision(ctx context.Context, c *clientv3.Client, revision int64,
-	match func(key []byte) bool) (bool, error) {
-	const all = "\x00"
-	get, err := c.Get(ctx, all) // linearizable, and of a key that nobody has
-	if err != nil {
-		return false, fmt.Errorf("the local etcd's revision: %w", err)
-	}
-	if get.Header.Revision < revision || revision <= 0 {
-		return false, nil
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	for resp := range c.Watch(ctx, all, clientv3.WithFromKey(), clientv3.WithRev(revision)) {
-		if err := resp.Err(); err != nil {
-			return false, fmt.Errorf("the local etcd's revision %d: %w", revision, err)
-		}
-		if len(resp.Events) > 0 { // etcd sends all events of a revision together
-			return slices.ContainsFunc(resp.Events, func(e *clientv3.Event) bool {
-				return e.Kv.ModRevision == revision && match(e.Kv.Key)
-			}), nil
-		}
-	}
-	return false, fmt.Errorf("the local etcd's revision %d: %w", revision, context.Cause(ctx))
-}
-
-// checkCircular asks Config.Circular about the store. scratchID is the member ID in the scratch
-// register's name.
-func (a *Agent) checkCircular(ctx context.Context, scratchID, cluster uint64) error {
-	if a.cfg().Circular == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, 2*arbiterTimeout)
-	defer cancel()
-	r, err := a.cfg().Scratch(ScratchSuffix(scratchID))
-	if err != nil {
-		return err
-	}
-	wroteHere := func(ctx context.Context, revision int64, match func(key []byte) bool) (bool, error) {
-		c, err := a.cfg().Dialer.Client(a.cfg().ClientURL)
-		if err != nil {
-			return false, err
-		}
-		found, err := wroteAtRevision(ctx, c, revision, match)
-		return found, errors.Join(err, c.Close())
-	}
-	err = a.cfg().Circular(ctx, r, stores.Guarded{Cluster: cluster, Wrote: wroteHere})
-	if c, ok := r.(interface{ Close() error }); ok {
-		err = errors.Join(err, c.Close())
-	}
-	return err
 }
 
 // sharedHost names the member on whose host the arbiter's store runs. It is empty if the host names

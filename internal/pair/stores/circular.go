@@ -19,9 +19,14 @@ var ErrCircular = errors.New("the arbiter depends on the pair itself")
 // Guarded is what Circular may know of the pair, to find out whether a store depends on it.
 type Guarded struct {
 	Cluster uint64
-	// Wrote calls match with each key that the guarded etcd wrote at this revision, until it says
-	// true. False: the etcd wrote nothing there that matches, or has not come so far.
-	Wrote func(ctx context.Context, revision int64, match func(key []byte) bool) (bool, error)
+	// Receives calls write, and says whether that write has arrived in the guarded etcd.
+	Receives func(ctx context.Context, write func() (Mark, error)) (bool, error)
+}
+
+// Mark is a write to a store, as the etcd beneath that store has it.
+type Mark struct {
+	Revision int64
+	Is       func(key []byte) bool
 }
 
 // Circular returns ErrCircular if the store of a scratch register depends on the guarded
@@ -34,32 +39,25 @@ func Circular(ctx context.Context, scratch arbiter.Register, g Guarded) error {
 			return err
 		}
 		// Each etcd that was founded with its defaults has the same ID.
-		key, revision, err := r.Mark(ctx)
-		if err != nil {
+		found, err := g.Receives(ctx, func() (Mark, error) {
+			key, revision, err := r.Mark(ctx)
+			return Mark{revision, func(k []byte) bool { return string(k) == key }}, err
+		})
+		if err != nil || !found {
 			return err
 		}
-		found, err := g.Wrote(ctx, revision, func(k []byte) bool { return string(k) == key })
-		if err != nil {
-			return err
-		}
-		if found {
-			return fmt.Errorf("%w: %s is the cluster %s, which this agent guards",
-				ErrCircular, r, arbiter.FormatID(id))
-		}
+		return fmt.Errorf("%w: %s is the cluster %s, which this agent guards",
+			ErrCircular, r, arbiter.FormatID(id))
 	case *configmap.Register:
-		place, err := r.Mark(ctx)
-		if err != nil {
+		found, err := g.Receives(ctx, func() (Mark, error) {
+			place, err := r.Mark(ctx)
+			return Mark{place.Revision, func(k []byte) bool { return place.Is(k, place.Revision) }}, err
+		})
+		if err != nil || !found {
 			return err
 		}
-		isMark := func(key []byte) bool { return place.Is(key, place.Revision) }
-		found, err := g.Wrote(ctx, place.Revision, isMark)
-		if err != nil {
-			return err
-		}
-		if found {
-			return fmt.Errorf("%w: the API server of %s keeps it in the etcd that this agent guards",
-				ErrCircular, r)
-		}
+		return fmt.Errorf("%w: the API server of %s keeps it in the etcd that this agent guards",
+			ErrCircular, r)
 	}
 	return nil
 }
