@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"twok/arbiter"
+	etcdapi "twok/internal/etcd/api"
 	"twok/internal/pair/failover"
 	"twok/internal/pair/member"
 	"twok/internal/pair/statefile"
@@ -38,7 +39,7 @@ func ReadLocal(dir string, identity func(dir string) (name string, id uint64, er
 	local.Tail = data.Tail
 	local.Seen = state.GenerationsSeen()
 	for _, other := range state.Site().Other {
-		local.Others = append(local.Others, other.ClientURLs...)
+		local.Others = append(local.Others, etcdapi.Remote(other.ClientURLs)...)
 	}
 	local.Name, _, err = identity(dir) // the name stays when the ID changes
 	return local, errors.Join(err, l.Close())
