@@ -189,7 +189,7 @@ func (in *installation) moveFacts(ctx context.Context, rec arbiter.Record) moveF
 
 // mustConfirm does not take a script's silence for a yes.
 func (in *installation) mustConfirm(ctx context.Context, action string) error {
-	const hint = "if this is the right join token, run the same command with --yes"
+	const hint = "if this is the right join token, add --yes to `twok service install agent --join`"
 	switch {
 	case action == "" || in.options.Yes:
 		return nil

@@ -30,16 +30,18 @@ func (in *installation) prepareStore() error {
 
 // dropServerAccess is for a move to another kind of store, which would refuse the former token,
 // fail on the former CA, or get the former password.
-// An HTTP arbiter is left out, because --join has already stored its CA and token.
 func (in *installation) dropServerAccess(scheme string) error {
 	former, err := in.service.Setting("arbiter")
-	if former == "" || strings.HasPrefix(scheme, "http") || schemeOf(former) == scheme {
+	kind := strings.NewReplacer("https", "http").Replace
+	if former == "" || kind(schemeOf(former)) == kind(scheme) {
 		return err
 	}
 	for _, name := range []string{"ca-file", "cert-file", "key-file", "token-file", "user",
 		"password-file"} {
-		if !in.isGiven("arbiter-" + name) {
-			in.Settings.Set(setting.Variable("arbiter-"+name), "")
+		if flag := "arbiter-" + name; !in.isGiven(flag) && in.get(flag) != "" {
+			fmt.Fprintf(in.options.Log, "--%s of the former store is dropped; "+
+				"pass it to this command if the new store needs it\n", flag)
+			in.Settings.Set(setting.Variable(flag), "")
 		}
 	}
 	return nil

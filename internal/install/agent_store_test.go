@@ -147,6 +147,21 @@ func TestAnotherKindOfStoreGetsNoServersToken(t *testing.T) {
 	}
 }
 
+func TestAMoveFromEtcdSaysWhichCredentialsItDrops(t *testing.T) {
+	in, log := reinstalling(t, "TWOK_ARBITER=etcd://h:2379/pair", "TWOK_ARBITER_USER=twok",
+		"TWOK_ARBITER_PASSWORD_FILE=/password")
+	in.options.Values = map[string]string{"arbiter": "https://new/pair"}
+	noError(t, in.storeGiven())
+	for _, flag := range []string{"arbiter-user", "arbiter-password-file"} {
+		if in.get(flag) != "" || !strings.Contains(log.String(), "--"+flag+" of the former store") {
+			t.Errorf("--%s is %q; output: %s", flag, in.get(flag), log)
+		}
+	}
+	if n := strings.Count(log.String(), "\n"); n != 2 {
+		t.Errorf("%d lines: %s", n, log)
+	}
+}
+
 func TestAMoveToEtcdKeepsTheGivenCredentials(t *testing.T) {
 	in, _ := reinstalling(t, "TWOK_ARBITER=https://old/pair", "TWOK_ARBITER_CA_FILE=/ca", "TWOK_ARBITER_TOKEN_FILE=/token")
 	in.options.Values = map[string]string{"arbiter": "etcd://h:2379/pair"}
