@@ -247,8 +247,8 @@ func (o *lostWritesOptions) compare(ctx context.Context, l *lostwrites.Listing) 
 			"pass the --endpoints of the pair that this directory belonged to")
 	case err != nil:
 		return ui.Hint(ui.WithCode(err, exitNotCompared),
-			"check --endpoints, certificates and user; without --endpoints the writes are listed, "+
-				"but not compared")
+			"check --endpoints, certificates and user, and that the cluster has a leader; "+
+				"without --endpoints the writes are listed, but not compared")
 	}
 	return nil
 }
@@ -257,7 +257,8 @@ func (o *lostWritesOptions) compare(ctx context.Context, l *lostwrites.Listing) 
 func compareAt(ctx context.Context, d *etcdapi.Dialer, urls []string, l *lostwrites.Listing) error {
 	var causes []error
 	for _, a := range etcdapi.Survey(ctx, d, urls) {
-		if a.Err != nil || a.Leader == 0 || a.Learner {
+		// Early releases of etcd 3.6 show their status only to root, and reading needs less.
+		if !etcdapi.Denied(a.Err) && (a.Err != nil || a.Leader == 0 || a.Learner) {
 			cause := cmp.Or(a.Err, errors.New("it has no leader, or is a learner"))
 			causes = append(causes, fmt.Errorf("%s: %w", redact.URLs(a.URL), cause))
 			continue
