@@ -13,7 +13,7 @@ import (
 )
 
 // installedClaimAfter is the installer's claim-after.
-const installedClaimAfter = 5 * time.Second
+const installedClaimAfter = 3 * time.Second
 
 // sick are the faults of members that are slow or lossy, and alive. They have the installer's timing.
 func sick() []Fault {
@@ -48,9 +48,11 @@ func sick() []Fault {
 		{
 			Name: "sick-link", Roles: []string{Pair}, Needs: Needs{Namespaces: true}, Prepare: installed,
 			Claims: 1,
-			About:  "the link loses 20 % of its packets: one takeover, and the learner says why it waits",
+			About:  "the link loses 20 % of its packets: a takeover, and the learner says why it waits",
 			Run: func(ctx context.Context, s *Stage) error {
-				return s.whileSick(ctx, cluster.LossyLink(network.Loss20), 1, s.learnerWaits)
+				// Packets are lost by chance, so the first learner may be promoted before its own probes
+				// have shown the loss.
+				return s.whileSick(ctx, cluster.LossyLink(network.Loss20), 2, s.learnerWaits)
 			},
 		},
 		{
