@@ -21,7 +21,7 @@ func TestFromOneNode(t *testing.T) {
 		c.a.Run(strings.ReplaceAll(printed("upload-certs"), "192.0.2.2", c.net.Host("b")))
 		c.a.Says("stat -c %a join.yaml", 0, "600")
 		c.b.Put("/root/join.yaml", []byte(c.a.Run("cat join.yaml && rm join.yaml")), 0o600)
-		return printed("kubeadm join --config")
+		return strings.Replace(printed("kubeadm join --config"), " &&", allowCgroupV1()+" &&", 1)
 	}
 	c.b.Says(join(), 1, "stable controlPlaneEndpoint") // the control
 	c.a.Says("twok kubeadm install", 0, "cannot join without --control-plane-endpoint")
