@@ -48,11 +48,9 @@ func sick() []Fault {
 		{
 			Name: "sick-link", Roles: []string{Pair}, Needs: Needs{Namespaces: true}, Prepare: installed,
 			Claims: 1,
-			About:  "the link loses 20 % of its packets: a takeover, and the learner says why it waits",
+			About:  "the link loses 20 % of its packets: one takeover, and the learner says why it waits",
 			Run: func(ctx context.Context, s *Stage) error {
-				// Packets are lost by chance, so the first learner may be promoted before its own probes
-				// have shown the loss.
-				return s.whileSick(ctx, cluster.LossyLink(network.Loss20), 2, s.learnerWaits)
+				return s.whileSick(ctx, cluster.LossyLink(network.Loss20), 1, s.learnerWaits)
 			},
 		},
 		{
