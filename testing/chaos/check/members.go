@@ -316,7 +316,7 @@ func record(r *Result, h history.History, _ Options) {
 		next = x.Last + 1
 		for g := x.First; g <= x.Last; g++ {
 			r.Checked++
-			isOrder := h.Final.Forced != nil && g == h.Final.Forced.Order
+			isOrder := h.Forced != nil && g == h.Forced.Order
 			if !isOrder && !slices.Contains(asked[g], siteOf[x.Survivor]) {
 				r.violation("the record has generation %d for %s (%x), whose agent's trace does not show that claim", g, siteOf[x.Survivor], x.Survivor)
 			}

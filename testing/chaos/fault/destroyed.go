@@ -66,10 +66,10 @@ func destroySurvivor(ctx context.Context, s *Stage) error {
 		func(context.Context) error { return s.Up(s.Target) },
 		func(ctx context.Context) error { return s.force(ctx, &forced) },
 		func(context.Context) error {
+			s.Forced = &forced
 			if forced.Kept < copied {
 				return fmt.Errorf("the claim has kept revision %d, and %d was copied", forced.Kept, copied)
 			}
-			s.Forced = &forced
 			writes, lasted := forced.Loss(s.Rec.History().Ops)
 			s.Note("the forced claim has lost %d acknowledged writes, of the last %.2f s", writes, lasted.Seconds())
 			return nil

@@ -13,9 +13,10 @@ import (
 
 // The files of a history.
 const (
-	opsFile   = "operations.jsonl"
-	finalFile = "final.json"
-	watchFile = "watch-" // and the site, ".jsonl"
+	opsFile    = "operations.jsonl"
+	forcedFile = "forced.json"
+	finalFile  = "final.json"
+	watchFile  = "watch-" // and the site, ".jsonl"
 )
 
 // Save writes the history into dir, which must exist.
@@ -24,13 +25,7 @@ func (h History) Save(dir string) error {
 	for site, w := range h.Watches {
 		err = errors.Join(err, lines(filepath.Join(dir, watchFile+site+".jsonl"), w))
 	}
-	if h.Final != nil {
-		data, merr := json.MarshalIndent(h.Final, "", " ")
-		err = errors.Join(err, merr)
-		if merr == nil {
-			err = errors.Join(err, os.WriteFile(filepath.Join(dir, finalFile), data, 0o644))
-		}
-	}
+	err = errors.Join(err, saveIfSet(dir, forcedFile, h.Forced), saveIfSet(dir, finalFile, h.Final))
 	if err != nil {
 		return fmt.Errorf("save the history in %s: %w", dir, err)
 	}
@@ -56,17 +51,33 @@ func Load(dir string) (h History, err error) {
 			return fail(err)
 		}
 	}
-	data, err := os.ReadFile(filepath.Join(dir, finalFile))
-	if errors.Is(err, os.ErrNotExist) {
-		return h, nil // the run did not come so far
-	}
+	err = errors.Join(loadIfSaved(dir, forcedFile, &h.Forced), loadIfSaved(dir, finalFile, &h.Final))
 	if err != nil {
 		return fail(err)
 	}
-	if err := json.Unmarshal(data, &h.Final); err != nil {
-		return fail(err)
-	}
 	return h, nil
+}
+
+func saveIfSet[T Forced | Final](dir, name string, part *T) error {
+	if part == nil {
+		return nil
+	}
+	data, err := json.MarshalIndent(part, "", " ")
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(dir, name), data, 0o644)
+}
+
+func loadIfSaved[T Forced | Final](dir, name string, part **T) error {
+	data, err := os.ReadFile(filepath.Join(dir, name))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil // the run did not come so far
+	}
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(data, part)
 }
 
 func lines[T any](path string, all []T) (err error) {

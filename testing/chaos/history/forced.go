@@ -34,10 +34,10 @@ func (f Forced) Loss(ops []Op) (writes int, lasted time.Duration) {
 // up counts as refused. So each check also shows that the rest is exactly a prefix: nothing up to
 // the kept revision is missing, and nothing after it is there.
 func (h History) WithoutLoss() History {
-	if h.Final == nil || h.Final.Forced == nil {
+	if h.Forced == nil {
 		return h
 	}
-	f := *h.Final.Forced
+	f := *h.Forced
 	h.Ops = slices.Clone(h.Ops)
 	// A grant has no revision. It is kept for certain only if a kept write began after its answer.
 	var lastKept int64

@@ -202,7 +202,6 @@ type Final struct {
 	Record       *Record  `json:"record"`
 	Claims       []Claim  `json:"claims"`
 	Rejoins      []Rejoin `json:"returns"`
-	Forced       *Forced  `json:"forced,omitempty"` // nil: no claim was forced
 	// IDs are the member IDs that each site had, as its agents' traces show.
 	IDs map[string][]uint64 `json:"ids"`
 	// Phases of each site's agent, as its traces show them; for people.
@@ -213,6 +212,7 @@ type Final struct {
 type History struct {
 	Ops     []Op
 	Watches map[string][]Event // by site
+	Forced  *Forced            // nil: no claim was forced
 	Final   *Final             // nil if it was not collected
 }
 

@@ -190,7 +190,6 @@ func (p *play) run(ctx context.Context) error {
 		if cerr != nil {
 			played = errors.Join(played, cerr)
 		}
-		final.Forced = stage.Forced
 		for _, c := range final.Claims {
 			if c.Won {
 				p.r.Claims++
@@ -218,7 +217,7 @@ func (p *play) run(ctx context.Context) error {
 		played = errors.Join(played, perr)
 	}
 	h := rec.History()
-	h.Final = final
+	h.Forced, h.Final = stage.Forced, final
 	p.h = h
 	err = h.Save(p.dir)
 	opts := options{check.Options{Compaction: f.Compacts}}
