@@ -186,12 +186,12 @@ soak: bin/twok bin/scenario ## make soak HOURS=1.5: the whole matrix in random o
 
 # A scenario mostly waits, so one run for each of WAYS plays at the same time. They share the totals.
 campaign: bin/twok bin/scenario ## a soak until so many failovers; runs add up: make campaign FAILOVERS=2000 LINKS=cities
-	@runs=; status=0; trap 'kill $$runs; wait' INT TERM; \
+	@runs=; status=0; trap 'kill $$runs; wait; runs=' INT TERM; \
 	for way in $(WAYS); do \
 		bin/scenario --twok bin/twok --takeover $$way --failovers $(FAILOVERS) --totals $(TOTALS) $(SAFETY) & \
 		runs="$$runs $$!"; \
 	done; \
-	for run in $$runs; do wait $$run || status=1; done; \
+	for run in $$runs; do [ -n "$$runs" ] && wait $$run || status=1; done; \
 	bin/scenario --totals $(TOTALS) --table; exit $$status
 
 replay: bin/scenario ## make replay DIR=bin/safety/RUN/SCENARIO: its checks again
