@@ -153,6 +153,7 @@ type Obs struct {
 	// StalledBefore is for how many earlier ticks that stall has lasted without being shown.
 	StalledBefore uint32
 	// LossyLink says that the link to it loses so many packets that Raft's streams stall (P12).
+	// For a learner, any recent loss counts.
 	LossyLink bool
 
 	// Outranked says that it was seen to lead alone too, by a better Title. That outlasts the agent,

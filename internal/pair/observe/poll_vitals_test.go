@@ -248,3 +248,27 @@ func TestStallReachesBack(t *testing.T) {
 		})
 	}
 }
+
+// One lost packet is no verdict on a voter's link, and no warning. It keeps a learner waiting until
+// clean probes have outweighed it.
+func TestLearnersLinkHasToProveItself(t *testing.T) {
+	cfg := testConfig(t, silentEtcd{})
+	p := pollerInOutage(cfg, true)
+	lossy := func() bool {
+		o, _ := p.TakeObservation()
+		return o.LossyLink
+	}
+	if lossy() {
+		t.Error("one lost packet makes a voter's link lossy")
+	}
+	p.obs.Learner = true
+	for clean := range 8 {
+		if slow := p.Slow(time.Now()); !lossy() || slow != (Slow{}) {
+			t.Fatalf("after %d clean probes lossy is %t, and the warning is %+v", clean, lossy(), slow)
+		}
+		p.vitals.link.Answered(time.Now(), time.Millisecond, cfg.stall(), false)
+	}
+	if lossy() {
+		t.Error("eight clean probes have not cleared the link")
+	}
+}
