@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,10 +12,12 @@ import (
 	"time"
 
 	"github.com/urfave/cli/v2"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"twok/internal/daemon/setting"
 	etcdapi "twok/internal/etcd/api"
 	"twok/internal/install"
+	"twok/internal/pair/bump"
 	"twok/internal/pair/lossnote"
 	"twok/internal/pair/lostwrites"
 	"twok/internal/pair/member"
@@ -257,18 +258,21 @@ func (o *lostWritesOptions) compare(ctx context.Context, l *lostwrites.Listing) 
 func compareAt(ctx context.Context, d *etcdapi.Dialer, urls []string, l *lostwrites.Listing) error {
 	var causes []error
 	for _, a := range etcdapi.Survey(ctx, d, urls) {
+		cause := a.Err
 		// Early releases of etcd 3.6 show their status only to root, and reading needs less.
-		if !etcdapi.Denied(a.Err) && (a.Err != nil || a.Leader == 0 || a.Learner) {
-			cause := cmp.Or(a.Err, errors.New("it has no leader, or is a learner"))
-			causes = append(causes, fmt.Errorf("%s: %w", redact.URLs(a.URL), cause))
-			continue
+		if cause == nil || etcdapi.Denied(cause) {
+			survivor, err := d.Client(a.URL)
+			if err != nil {
+				return err
+			}
+			defer survivor.Close()
+			// A comparison that has failed cannot be repeated, so one read comes first.
+			_, cause = survivor.Get(clientv3.WithRequireLeader(ctx), bump.Key, clientv3.WithCountOnly())
+			if cause == nil || etcdapi.Denied(cause) {
+				return l.Compare(ctx, survivor)
+			}
 		}
-		survivor, err := d.Client(a.URL)
-		if err != nil {
-			return err
-		}
-		defer survivor.Close()
-		return l.Compare(ctx, survivor)
+		causes = append(causes, fmt.Errorf("%s: %w", redact.URLs(a.URL), cause))
 	}
 	return errors.Join(causes...)
 }

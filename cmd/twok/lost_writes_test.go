@@ -59,6 +59,19 @@ func lostPair(t *testing.T) (aside string, fork walsurgery.Position, p *lab.Pair
 	return aside, fork, p
 }
 
+// A member without a quorum may still name a leader, or hide its status. The next one is asked.
+func TestLostWritesPassesAMemberWithoutQuorum(t *testing.T) {
+	t.Parallel()
+	aside, _, p := lostPair(t)
+	broken := lab.StartPair(t, "3.7", lab.WithoutAgents)
+	broken.Must(broken.Site("b").Kill())
+	out, errs, code := twok(t, "lost-writes", "--data-dir", aside, "--against", p.Site("b").DataDir,
+		"--endpoints", broken.Site("a").ClientURL+","+p.Site("b").ClientURL)
+	if code != 0 || !strings.Contains(out, "2 lost, 1 the same, 1 superseded") {
+		t.Errorf("exit %d:\n%s%s", code, out, errs)
+	}
+}
+
 // The table, the one JSON object as documented, the script, and the exit codes with their remedies.
 func TestLostWrites(t *testing.T) {
 	t.Parallel()
