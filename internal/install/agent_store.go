@@ -36,11 +36,14 @@ func (in *installation) dropServerAccess(scheme string) error {
 	if former == "" || kind(schemeOf(former)) == kind(scheme) {
 		return err
 	}
+	advice := "; pass it to this command if the new store needs it"
+	if in.options.JoinToken != nil { // it has all that the new store needs
+		advice = ""
+	}
 	for _, name := range []string{"ca-file", "cert-file", "key-file", "token-file", "user",
 		"password-file"} {
 		if flag := "arbiter-" + name; !in.isGiven(flag) && in.get(flag) != "" {
-			fmt.Fprintf(in.options.Log, "--%s of the former store is dropped; "+
-				"pass it to this command if the new store needs it\n", flag)
+			fmt.Fprintf(in.options.Log, "--%s of the former store is dropped%s\n", flag, advice)
 			in.Settings.Set(setting.Variable(flag), "")
 		}
 	}

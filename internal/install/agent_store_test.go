@@ -162,6 +162,16 @@ func TestAMoveFromEtcdSaysWhichCredentialsItDrops(t *testing.T) {
 	}
 }
 
+func TestAMoveByJoinTokenAdvisesNoCredentials(t *testing.T) {
+	in, log := reinstalling(t, "TWOK_ARBITER=etcd://h:2379/pair", "TWOK_ARBITER_USER=twok")
+	in.options.Values = map[string]string{"arbiter": "https://new/pair"}
+	in.options.JoinToken = func(context.Context) (string, error) { return "", nil }
+	noError(t, in.storeGiven())
+	if want := "--arbiter-user of the former store is dropped\n"; log.String() != want {
+		t.Errorf("output: %s", log)
+	}
+}
+
 func TestAMoveToEtcdKeepsTheGivenCredentials(t *testing.T) {
 	in, _ := reinstalling(t, "TWOK_ARBITER=https://old/pair", "TWOK_ARBITER_CA_FILE=/ca", "TWOK_ARBITER_TOKEN_FILE=/token")
 	in.options.Values = map[string]string{"arbiter": "etcd://h:2379/pair"}
