@@ -42,12 +42,12 @@ func (in *installation) dropServerAccess(scheme string) error {
 	}
 	for _, name := range []string{"ca-file", "cert-file", "key-file", "token-file", "user",
 		"password-file"} {
-		if flag := "arbiter-" + name; !in.isGiven(flag) && in.get(flag) != "" {
+		if flag := "arbiter-" + name; !in.isDecided(flag) && in.get(flag) != "" {
 			fmt.Fprintf(in.options.Log, "--%s of the former store is dropped%s\n", flag, advice)
-			in.Settings.Set(setting.Variable(flag), "")
+			err = errors.Join(err, in.setVariable(setting.Variable(flag), ""))
 		}
 	}
-	return nil
+	return err
 }
 
 // isStoreVariable says whether this kind of store takes a variable from the environment.

@@ -162,6 +162,30 @@ func TestAMoveFromEtcdSaysWhichCredentialsItDrops(t *testing.T) {
 	}
 }
 
+// twok pair join passes the files of its invitation so, also over the settings of a removed agent.
+func TestAMoveKeepsTheCallersCredentials(t *testing.T) {
+	in, log := reinstalling(t, "TWOK_ARBITER=etcd://h:2379/pair")
+	in.options.Values = map[string]string{"arbiter": "https://new/pair",
+		"arbiter-ca-file": "/ca", "arbiter-token-file": "/token"}
+	noError(t, in.storeGiven())
+	if got := in.get("arbiter-ca-file") + in.get("arbiter-token-file"); got != "/ca/token" {
+		t.Errorf("%q; output: %s", got, log)
+	}
+}
+
+func TestTheCopyOfADroppedCAIsNotFoundAgain(t *testing.T) {
+	in, _ := reinstalling(t, "TWOK_ARBITER=etcd://h:2379/pair")
+	ca := in.service.copyPath("TWOK_ARBITER_CA_FILE")
+	noError(t, os.WriteFile(ca, []byte("the former store's"), 0o600))
+	in.Settings.Set("TWOK_ARBITER_CA_FILE", ca)
+	in.options.Values = map[string]string{"arbiter": "https://new/pair"}
+	noError(t, in.storeGiven())
+	noError(t, in.addArbiterAccess())
+	if got := in.get("arbiter-ca-file"); got != "" {
+		t.Errorf("the CA is %s", got)
+	}
+}
+
 func TestAMoveByJoinTokenAdvisesNoCredentials(t *testing.T) {
 	in, log := reinstalling(t, "TWOK_ARBITER=etcd://h:2379/pair", "TWOK_ARBITER_USER=twok")
 	in.options.Values = map[string]string{"arbiter": "https://new/pair"}

@@ -21,6 +21,11 @@ func (in *installation) isGiven(flag string) bool {
 	return s != nil && s.IsSet()
 }
 
+// isDecided says whether this run has set the setting: as given, from its caller, or by dropping it.
+func (in *installation) isDecided(flag string) bool {
+	return slices.Contains(in.given, in.service.Variable(flag))
+}
+
 // setDefault stores a value for a setting that has none.
 func (in *installation) setDefault(flag, value string) {
 	if in.get(flag) == "" {
