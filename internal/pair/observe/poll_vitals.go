@@ -106,7 +106,7 @@ func (p *Poller) sickness(now time.Time) sickness {
 	}
 	// A link that stalls allows few probes, so its verdict can come after the learner has caught up.
 	// A promotion in doubt would cost another takeover, and the wait costs a few clean probes.
-	s.lossyLink = s.lossyLink || p.obs.Learner && v.link.MayLose()
+	s.lossyLink = s.lossyLink || p.obs.Learner && v.link.MayBeLossy(now)
 	return s
 }
 

@@ -262,6 +262,9 @@ func TestLearnersLinkHasToProveItself(t *testing.T) {
 		t.Error("one lost packet makes a voter's link lossy")
 	}
 	p.obs.Learner = true
+	if p.sickness(time.Now().Add(time.Minute)).lossyLink {
+		t.Error("a minute without a stall has not cleared the link")
+	}
 	for clean := range 8 {
 		if slow := p.Slow(time.Now()); !lossy() || slow != (Slow{}) {
 			t.Fatalf("after %d clean probes lossy is %t, and the warning is %+v", clean, lossy(), slow)

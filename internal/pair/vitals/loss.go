@@ -127,6 +127,11 @@ func (l *Link) Lossy(now time.Time) bool {
 	return l.debt.high && now.Sub(l.stalledAt) < linkProbation
 }
 
+// MayBeLossy is Lossy from the first lost packet on.
+func (l *Link) MayBeLossy(now time.Time) bool {
+	return l.MayLose() && now.Sub(l.stalledAt) < linkProbation
+}
+
 // A call to the arbiter opens a connection, and so has about ten packets. The debt grows if more
 // than one call in three is late.
 const callWeight, callLimit = 2, 12
