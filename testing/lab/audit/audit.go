@@ -9,13 +9,15 @@ import (
 	"time"
 )
 
-// Policy logs the controller's writes, except for Events, and the labels of namespaces.
+// Policy logs the controller's writes and the labels of namespaces. It leaves out Events, and the
+// question who the client is, which is a create that stores nothing.
 const Policy = `apiVersion: audit.k8s.io/v1
 kind: Policy
 omitStages: [RequestReceived]
 omitManagedFields: true
 rules:
 - {level: None, resources: [{group: "", resources: [events]}]}
+- {level: None, resources: [{group: authentication.k8s.io, resources: [selfsubjectreviews]}]}
 - {level: RequestResponse, resources: [{group: "", resources: [namespaces]}], verbs: [create, update, patch]}
 - level: RequestResponse
   users: ["system:serviceaccount:kube-system:twok-node-loss"]
