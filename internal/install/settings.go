@@ -21,7 +21,7 @@ func (in *installation) isGiven(flag string) bool {
 	return s != nil && s.IsSet()
 }
 
-// isDecided says whether this run has set the setting: as given, from its caller, or by dropping it.
+// isDecided says whether this run has set the setting: as given, for its caller, or by a drop.
 func (in *installation) isDecided(flag string) bool {
 	return slices.Contains(in.given, in.service.Variable(flag))
 }
