@@ -64,7 +64,8 @@ func TestStatusFromBothSites(t *testing.T) {
 	})
 	loser := lab.Other(survivor)
 	says(survivor, ui.ExitError, survivor+" accepts writes alone.")
-	says(loser, ui.ExitError, survivor+" took over and, according to the record, accepted writes", "survivor-silent")
+	says(loser, ui.ExitError, survivor+" took over and, according to the record, accepted writes",
+		"stopped-on-loss")
 	p.HealLink()
 	p.WaitForWhole()
 
