@@ -139,7 +139,7 @@ func (in *installation) addArbiterAccess() (err error) {
 	}
 	for _, flag := range in.arbiterFileFlags() {
 		path := in.service.copyPath(setting.Variable(flag))
-		if _, statErr := os.Stat(path); statErr == nil && !in.isDecided(flag) {
+		if _, statErr := os.Stat(path); statErr == nil && !in.isGiven(flag) {
 			in.setDefault(flag, path)
 		}
 	}

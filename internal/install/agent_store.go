@@ -42,12 +42,16 @@ func (in *installation) dropServerAccess(scheme string) error {
 	}
 	for _, name := range []string{"ca-file", "cert-file", "key-file", "token-file", "user",
 		"password-file"} {
-		if flag := "arbiter-" + name; !in.isDecided(flag) && in.get(flag) != "" {
+		flag := "arbiter-" + name
+		variable, value := setting.Variable(flag), in.get(flag)
+		// A file where the installer looks by itself may already be the new store's.
+		isFound := slices.Contains(in.arbiterFileFlags(), flag) && value == in.service.copyPath(variable)
+		if value != "" && !isFound && !slices.Contains(in.given, variable) {
 			fmt.Fprintf(in.options.Log, "--%s of the former store is dropped%s\n", flag, advice)
-			err = errors.Join(err, in.setVariable(setting.Variable(flag), ""))
+			in.Settings.Set(variable, "")
 		}
 	}
-	return err
+	return nil
 }
 
 // isStoreVariable says whether this kind of store takes a variable from the environment.

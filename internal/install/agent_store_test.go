@@ -173,16 +173,21 @@ func TestAMoveKeepsTheCallersCredentials(t *testing.T) {
 	}
 }
 
-func TestTheCopyOfADroppedCAIsNotFoundAgain(t *testing.T) {
-	in, _ := reinstalling(t, "TWOK_ARBITER=etcd://h:2379/pair")
-	ca := in.service.copyPath("TWOK_ARBITER_CA_FILE")
-	noError(t, os.WriteFile(ca, []byte("the former store's"), 0o600))
-	in.Settings.Set("TWOK_ARBITER_CA_FILE", ca)
-	in.options.Values = map[string]string{"arbiter": "https://new/pair"}
-	noError(t, in.storeGiven())
-	noError(t, in.addArbiterAccess())
-	if got := in.get("arbiter-ca-file"); got != "" {
-		t.Errorf("the CA is %s", got)
+func TestAMoveToHTTPSTakesTheCAFromItsUsualPlace(t *testing.T) {
+	for _, formerIsElsewhere := range []bool{false, true} {
+		in, log := reinstalling(t, "TWOK_ARBITER=etcd://h:2379/pair", "TWOK_ARBITER_CA_FILE=/ca")
+		ca := in.service.copyPath("TWOK_ARBITER_CA_FILE")
+		noError(t, os.WriteFile(ca, []byte("the new store's"), 0o600))
+		if !formerIsElsewhere {
+			in.Settings.Set("TWOK_ARBITER_CA_FILE", ca)
+		}
+		in.options.Values = map[string]string{"arbiter": "https://new/pair"}
+		noError(t, in.storeGiven())
+		noError(t, in.addArbiterAccess())
+		dropped := strings.Contains(log.String(), "dropped")
+		if got := in.get("arbiter-ca-file"); got != ca || dropped != formerIsElsewhere {
+			t.Errorf("the CA is %q; output: %s", got, log)
+		}
 	}
 }
 

@@ -21,11 +21,6 @@ func (in *installation) isGiven(flag string) bool {
 	return s != nil && s.IsSet()
 }
 
-// isDecided says whether this run has set the setting: as given, for its caller, or by a drop.
-func (in *installation) isDecided(flag string) bool {
-	return slices.Contains(in.given, in.service.Variable(flag))
-}
-
 // setDefault stores a value for a setting that has none.
 func (in *installation) setDefault(flag, value string) {
 	if in.get(flag) == "" {
