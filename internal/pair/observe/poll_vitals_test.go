@@ -262,9 +262,6 @@ func TestLearnersLinkHasToProveItself(t *testing.T) {
 		t.Error("one lost packet makes a voter's link lossy")
 	}
 	p.obs.Learner = true
-	if p.sickness(time.Now().Add(time.Minute)).lossyLink {
-		t.Error("a minute without a stall has not cleared the link")
-	}
 	for clean := range 8 {
 		if slow := p.Slow(time.Now()); !lossy() || slow != (Slow{}) {
 			t.Fatalf("after %d clean probes lossy is %t, and the warning is %+v", clean, lossy(), slow)
@@ -273,5 +270,24 @@ func TestLearnersLinkHasToProveItself(t *testing.T) {
 	}
 	if lossy() {
 		t.Error("eight clean probes have not cleared the link")
+	}
+}
+
+func TestLearnersLinkIsClearedByAMinuteWithoutAStall(t *testing.T) {
+	cfg := testConfig(t, silentEtcd{})
+	p := pollerInOutage(cfg, true)
+	p.obs.Learner = true
+	began := time.Now()
+	lossyAfter := func(from, to int) bool {
+		var now time.Time
+		for second := from; second < to; second++ {
+			now = began.Add(time.Duration(second) * time.Second)
+			p.vitals.link.Answered(now, 300*time.Millisecond, cfg.stall(), true)
+			p.vitals.link.Answered(now, time.Millisecond, cfg.stall(), false)
+		}
+		return p.sickness(now).lossyLink
+	}
+	if early, late := lossyAfter(0, 50), lossyAfter(50, 70); !early || late {
+		t.Errorf("lossy after 50 s: %t, and after 70 s: %t", early, late)
 	}
 }
