@@ -198,6 +198,7 @@ func TestOutboxObeysTheServer(t *testing.T) {
 			t.Errorf("%+v, and %v were dropped", d, dropped)
 		}
 		time.Sleep(time.Hour)
+		synctest.Wait()
 		if got := strings.Join(calls, " "); got != "unprotected@0s no-writes@0s no-writes@5m0s" || o.Delivery() != (Delivery{}) {
 			t.Errorf("%s, %+v", got, o.Delivery())
 		}
