@@ -162,7 +162,7 @@ func TestAMoveFromEtcdSaysWhichCredentialsItDrops(t *testing.T) {
 	}
 }
 
-// twok pair join passes the files of its invitation so, also over the settings of a removed agent.
+// twok pair join passes its invitation's files in Values, and may find a removed agent's settings.
 func TestAMoveKeepsTheCallersCredentials(t *testing.T) {
 	in, log := reinstalling(t, "TWOK_ARBITER=etcd://h:2379/pair")
 	in.options.Values = map[string]string{"arbiter": "https://new/pair",

@@ -104,8 +104,8 @@ func (p *Poller) sickness(now time.Time) sickness {
 		took := v.disk.Sync().Round(10 * time.Millisecond)
 		s.Slow = Slow{SlowDisk, fmt.Sprintf("the disk takes %v for each sync of etcd's WAL", took)}
 	}
-	// A link that stalls allows few probes, so its verdict can come after the learner has caught up.
-	// A promotion in doubt would cost another takeover, and the wait costs a few clean probes.
+	// Few probes complete on a link that stalls, so a learner may catch up before the link counts as
+	// lossy. Promoting it then would cost another takeover.
 	s.lossyLink = s.lossyLink || p.obs.Learner && v.link.MayBeLossy(now)
 	return s
 }

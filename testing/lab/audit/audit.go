@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Policy logs the controller's writes and the labels of namespaces. It leaves out Events, and the
-// question who the client is, which is a create that stores nothing.
+// Policy logs the controller's writes and the labels of namespaces. It leaves out Events, and
+// SelfSubjectReviews, whose creation stores nothing.
 const Policy = `apiVersion: audit.k8s.io/v1
 kind: Policy
 omitStages: [RequestReceived]
