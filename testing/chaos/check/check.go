@@ -131,9 +131,13 @@ func Run(h history.History, o Options) Report {
 	}
 	for _, c := range checks {
 		res := Result{Name: c.name, Verdict: OK}
-		c.f(&res, h, o)
+		why := "the forced claim has not said which writes it gave up"
+		if h.Forced == nil || h.Forced.Next != 0 {
+			c.f(&res, h, o)
+			why = "there was nothing to check"
+		}
 		if res.Checked == 0 {
-			res.notChecked("there was nothing to check")
+			res.notChecked("%s", why)
 		}
 		r.Results = append(r.Results, res)
 	}

@@ -676,3 +676,14 @@ func TestSaved(t *testing.T) {
 		t.Errorf("%s\n%s", a, b)
 	}
 }
+
+// An interrupted run may end while its forced claim gives up writes, as that claim is meant to.
+func TestAnUnfinishedForcedClaimIsNotChecked(t *testing.T) {
+	h := good(1)
+	h.Forced = &history.Forced{Order: 3}
+	for _, r := range Run(h, Options{}).Results {
+		if r.Verdict != NotChecked {
+			t.Errorf("%s is %s", r.Name, r.Verdict)
+		}
+	}
+}

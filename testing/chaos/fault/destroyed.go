@@ -66,7 +66,6 @@ func destroySurvivor(ctx context.Context, s *Stage) error {
 		func(context.Context) error { return s.Up(s.Target) },
 		func(ctx context.Context) error { return s.force(ctx, &forced) },
 		func(context.Context) error {
-			s.Forced = &forced
 			if forced.Kept < copied {
 				return fmt.Errorf("the claim has kept revision %d, and %d was copied", forced.Kept, copied)
 			}
@@ -130,6 +129,7 @@ func (s *Stage) force(ctx context.Context, forced *history.Forced) error {
 		return err
 	}
 	forced.Order = before.Generation + 1
+	s.Forced = forced
 	s.Note("force the claim of %s", s.Target)
 	_, err = s.Output(ctx, s.Target, s.Options.Twok, "arbiter", "claim", "--accept-data-loss", "--yes",
 		"--override-live-survivor", "--member", arbiter.FormatID(owner.MemberID), "--data-dir", site.DataDir,

@@ -10,6 +10,7 @@ import (
 type Forced struct {
 	Order uint64 `json:"order"` // the generation that the command has written
 	// Kept is the last revision that the claim says it has kept, and Next the one that follows it.
+	// Both are 0 if the run ended before the claim said so.
 	Kept int64 `json:"kept"`
 	Next int64 `json:"next"`
 	// At is when the survivor was gone, by the history's clock.
