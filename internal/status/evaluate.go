@@ -249,12 +249,15 @@ func (ev *evaluation) evaluateAlone(alone []Member) {
 		ev.setOutlook("If %s is lost, writes stop. twok undrain lets the other member rejoin.", m)
 	default:
 		ev.setState(Alone, "%s accepts writes alone.", m)
-		rejoin := "The other member rejoins when the two reach each other."
+		rejoin := "The other member rejoins when the two reach each other. " +
+			"If it does not, run twok status there."
 		switch {
 		case says(failover.SplitBrain):
 			rejoin = "The other member was stopped, because it led alone too."
 		case len(ev.filter(func(o Member) bool { return o.says(failover.NotKeepingUp) })) > 0:
 			rejoin = "The other member stays a learner until it keeps up."
+		case len(ev.filter(func(o Member) bool { return o.ID != m.ID && o.says(failover.Barred) })) > 0:
+			rejoin = "A failed check keeps the other member from rejoining."
 		case len(ev.filter(Member.isStuck)) > 0:
 			rejoin = "The other member is stuck while rejoining."
 		case len(ev.filter(Member.learner)) > 0:
@@ -324,8 +327,12 @@ func (ev *evaluation) evaluateAlarms() {
 func (ev *evaluation) adviseNoForce() {
 	for i, m := range ev.Members {
 		if m.says(failover.SurvivorSilent) {
-			ev.Members[i].Remedy = "this member cannot reach the survivor: check the link, " +
-				"and run twok status at the survivor's site"
+			cause, isKnown := strings.CutSuffix(m.Remedy, failover.SurvivorSilent.Remedy())
+			if !isKnown { // another release words its advice differently
+				cause = ""
+			}
+			ev.Members[i].Remedy = cause + "this member cannot reach the survivor: check the link " +
+				"and the survivor's etcd, and run twok status at the survivor's site"
 		}
 	}
 }
