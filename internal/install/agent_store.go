@@ -46,7 +46,13 @@ func (in *installation) dropServerAccess(scheme string) error {
 		variable, value := setting.Variable(flag), in.get(flag)
 		// A file where the installer looks by itself may already be the new store's.
 		isFound := slices.Contains(in.arbiterFileFlags(), flag) && value == in.service.copyPath(variable)
-		if value != "" && !isFound && !slices.Contains(in.given, variable) {
+		switch {
+		case value == "" || slices.Contains(in.given, variable):
+		case isFound && in.options.JoinToken != nil: // the token's own replaces it
+		case isFound:
+			fmt.Fprintf(in.options.Log, "%s is used for the new store too; if that is wrong, "+
+				"pass --%s with another file or with ''\n", value, flag)
+		default:
 			fmt.Fprintf(in.options.Log, "--%s of the former store is dropped%s\n", flag, advice)
 			in.Settings.Set(variable, "")
 		}
@@ -139,6 +145,9 @@ func (in *installation) storeCloudCredentials(scheme string) error {
 	former, err := in.service.Setting("arbiter")
 	if err != nil || in.get(flag) != "" && sameStore(former, in.get("arbiter")) {
 		return err // a shell may have those variables for other work
+	}
+	if former != "" && schemeOf(former) != scheme {
+		in.Settings.Set(setting.Variable(flag), "") // it was the other cloud's
 	}
 	return in.takeCloudVariables(scheme, "arbiter")
 }

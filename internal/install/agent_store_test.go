@@ -185,8 +185,20 @@ func TestAMoveToHTTPSTakesTheCAFromItsUsualPlace(t *testing.T) {
 		noError(t, in.storeGiven())
 		noError(t, in.addArbiterAccess())
 		dropped := strings.Contains(log.String(), "dropped")
-		if got := in.get("arbiter-ca-file"); got != ca || dropped != formerIsElsewhere {
+		kept := strings.Contains(log.String(), ca+" is used for the new store too")
+		if got := in.get("arbiter-ca-file"); got != ca || dropped != formerIsElsewhere || kept == dropped {
 			t.Errorf("the CA is %q; output: %s", got, log)
+		}
+	}
+}
+
+func TestAMoveToAnotherCloudDropsTheCredentials(t *testing.T) {
+	for url, want := range map[string]string{"azblob://c/pair": "", "gs://other/pair": "/key.json"} {
+		in, _ := reinstalling(t, "TWOK_ARBITER=gs://b/pair", "TWOK_ARBITER_CREDENTIALS_FILE=/key.json")
+		in.options.Values = map[string]string{"arbiter": url}
+		noError(t, in.storeGiven())
+		if got := in.get("arbiter-credentials-file"); got != want {
+			t.Errorf("%s: %q", url, got)
 		}
 	}
 }
