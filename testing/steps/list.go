@@ -156,11 +156,12 @@ var List = []Step{
 			withAPI + goTest + "./arbiter/configmap -run '^Test(ConformanceNamed|PlaceOnRealEtcd)$'",
 			withAPI + goTest + "./testing/kubernetes",
 			"TWOK_KUBERNETES=full " + stand}},
-	{Target: "bench-database", Tier: CheckAll, Needs: nodes, Reads: Product, Load: Light, Make: deb,
+	// Two kubeadm clusters with their workloads overload two cores, so each of these runs alone.
+	{Target: "bench-database", Tier: CheckAll, Needs: nodes, Reads: Product, Make: deb,
 		// Only these plays can fail. make bench has the others, and stock Kubernetes.
 		Run: []string{"TWOK_DATABASE=1 " + kubeadm + "-run '^$' -bench Database/twok -benchtime 1x " +
 			"-plays '/page/|short-cut/defaults'"}},
-	{Target: "test-kubeadm", Tier: CheckAll, Needs: nodes, Reads: Product, Load: Light, Make: deb,
+	{Target: "test-kubeadm", Tier: CheckAll, Needs: nodes, Reads: Product, Make: deb,
 		Run: []string{kubeadm + "-run '^Test{part}$'"},
 		Parts: []string{"PassingFaults", "TwoSites", "KubeadmCommands", "LikeTalos", "Applications",
 			"UnseenLosses", "ApplicationsOnThreeSites", "IPv6", "WithoutKubeProxy", "Kubespray",
