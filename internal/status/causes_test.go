@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"twok/internal/pair/agentreport"
 	f "twok/internal/pair/failover"
 	"twok/testing/lab/stubpair"
 )
@@ -16,6 +17,17 @@ func TestAFailedCheckIsNotBlamedOnTheLink(t *testing.T) {
 	out, _, _ := show(t, pair.Serve(t, "b"), false)
 	if !strings.Contains(out, "A failed check keeps") || strings.Contains(out, "reach each other") {
 		t.Error(out)
+	}
+}
+
+func TestTheCheckThatBarsAMemberIsShownWhileItIsOut(t *testing.T) {
+	locks := agentreport.Check{Name: "locks", State: "refused", Detail: "db: denied", Remedy: "own it"}
+	other := agentreport.Check{Name: "other-member", State: "refused"}
+	b := Member{Name: "b", Reason: f.Barred.String(), Remedy: "locks: own it",
+		Checks: []agentreport.Check{other, locks}}
+	got := findings(Pair{State: Alone, Members: []Member{b}})
+	if len(got) != 1 || got[0].Check != locks {
+		t.Errorf("%+v", got)
 	}
 }
 

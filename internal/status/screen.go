@@ -10,6 +10,7 @@ import (
 	"twok/arbiter"
 	"twok/internal/daemon/check"
 	"twok/internal/pair/agentreport"
+	"twok/internal/pair/failover"
 	"twok/internal/pair/preflight"
 	"twok/internal/pair/recordtext"
 	"twok/internal/ui"
@@ -46,20 +47,19 @@ func (f finding) text() string {
 }
 
 // findings lists refusals before warnings. While a member is out, the checks that refuse and the
-// ports that do not respond only repeat that, so they are left out.
+// ports that do not respond only repeat that, so they are left out. The check that bars a member
+// stays, because its remedy refers to its detail.
 func findings(p Pair) (all []finding) {
 	isOneOut := slices.Contains([]State{Alone, Drained, HandedOver, TakingOver, SurvivorUnseen},
 		p.State)
-	states := []check.State{check.Refused, check.Warning}
-	if p.State != Together {
-		states = states[1:]
-	}
-	for _, state := range states {
+	for _, state := range []check.State{check.Refused, check.Warning} {
 		for _, m := range p.Members {
 			for _, c := range m.Checks {
 				isInTable := preflight.Is(c.Name, preflight.OfArming) && m.Reason != ""
 				isExpected := isOneOut && c.Remedy == preflight.SilentPortRemedy
-				if c.State != state.String() || isInTable || isExpected {
+				bars := m.says(failover.Barred) && strings.HasPrefix(m.Remedy, c.Name+": ")
+				repeats := state == check.Refused && p.State != Together && !bars
+				if c.State != state.String() || isInTable || isExpected || repeats {
 					continue
 				}
 				i := slices.IndexFunc(all, func(f finding) bool { return f.Check == c })

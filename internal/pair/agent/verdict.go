@@ -177,12 +177,9 @@ func (f *statusFacts) isOnlyBarred() bool {
 	return f.checks != nil && len(f.checks.Barring) > 0 && (noReason || f.why == failover.Barred)
 }
 
-func (f *statusFacts) barred() verdict { return f.withCheck(failover.Barred, f.checks.Barring[0]) }
-
-// withCheck has the check's detail too, because a remedy such as "own this file" refers to it.
-func (f *statusFacts) withCheck(why failover.Reason, r check.Result) verdict {
-	v := f.with(why, "")
-	v.remedy = r.Name + ": " + r.Detail + ": " + r.Remedy
+func (f *statusFacts) barred() verdict {
+	v := f.with(failover.Barred, "")
+	v.remedy = f.checks.Barring[0].Name + ": " + f.checks.Barring[0].Remedy
 	return v
 }
 
@@ -337,7 +334,10 @@ func (f *statusFacts) causingCheck() int {
 func (f *statusFacts) waitsInVain() bool { return f.causingCheck() >= 0 }
 
 func (f *statusFacts) causedByCheck() verdict {
-	return f.withCheck(f.why, f.checks.All[f.causingCheck()])
+	r := f.checks.All[f.causingCheck()]
+	v := f.with(f.why, "")
+	v.remedy = r.Name + ": " + r.Detail + ": " + r.Remedy
+	return v
 }
 
 // waitingFor says in words what the agent's next move depends on.
