@@ -65,7 +65,7 @@ func planningBackups(t *testing.T, hasUnit bool, o Options, installed []string, 
 	}
 	in.options, in.options.Log, in.options.RunAs = o, log, "root"
 	for _, flag := range flags {
-		name, value, _ := strings.Cut(flag, "=")
+		name, value, _ := strings.Cut(strings.ReplaceAll(flag, "DIR", dir), "=")
 		if name == strings.ToUpper(name) {
 			t.Setenv(name, value)
 		} else {
@@ -141,13 +141,14 @@ func TestAStoreThatFailsItsTrial(t *testing.T) {
 
 func TestBackupsAndTheirCredentialsMoveTogether(t *testing.T) {
 	const onServer = "TWOK_ARBITER=" + server + " TWOK_ARBITER_TOKEN_FILE=DIR/arbiter-token "
+	const toNew = "arbiter=https://new/p arbiter-token-file=DIR/arbiter-token"
 	const ownFile = "TWOK_BACKUP_CREDENTIALS_FILE=DIR/backup-credentials"
 	for name, c := range map[string]struct{ installed, flags, want, copied, deleted, says string }{
-		"to another server": {onServer + "TWOK_BACKUP=" + server, "arbiter=https://new/p",
+		"to another server": {onServer + "TWOK_BACKUP=" + server, toNew,
 			"TWOK_BACKUP=https://new/p", "", "", "follow the record"},
-		"a third place stays": {onServer + "TWOK_BACKUP=https://fourth/p", "arbiter=https://new/p",
+		"a third place stays": {onServer + "TWOK_BACKUP=https://fourth/p", toNew,
 			"TWOK_BACKUP=https://fourth/p", "", "", ""},
-		"none begin": {onServer, "arbiter=https://new/p", "", "", "", ""},
+		"none begin": {onServer, toNew, "", "", "", ""},
 		"to an object store": {onServer + "TWOK_BACKUP=" + server, "arbiter=s3://b/p",
 			"TWOK_BACKUP=" + server + " TWOK_BACKUP_TOKEN_FILE=DIR/backup-token", "of arbiter-token", "arbiter-token", "stay at"},
 		"away from Azure": {"TWOK_ARBITER=azblob://c/p TWOK_ARBITER_CREDENTIALS_FILE=DIR/arbiter-credentials TWOK_BACKUP=azblob://d/p",

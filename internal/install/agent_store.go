@@ -11,6 +11,7 @@ import (
 	"twok/internal/daemon/setting"
 	"twok/internal/install/systemd"
 	"twok/internal/pair/stores"
+	"twok/internal/redact"
 	"twok/internal/ui"
 )
 
@@ -28,13 +29,41 @@ func (in *installation) prepareStore() error {
 		in.dropStoreVariables(), in.restoreProxy(), in.acceptFormerArbiter())
 }
 
+// guardServerSecret refuses to send the installed token or password to another host, which may be
+// another server or a mistyped name. The installed CA vouches for a new address of the same server.
+func (in *installation) guardServerSecret() error {
+	installed, err := systemd.ReadSettings(in.service.SettingsFile)
+	if err != nil || in.options.JoinToken != nil { // it replaces both
+		return err
+	}
+	former, next := in.service.value(installed, "arbiter"), in.get("arbiter")
+	ca := in.get("arbiter-ca-file")
+	vouched := ca != "" && ca == in.service.value(installed, "arbiter-ca-file") &&
+		schemeOf(next) != "http"
+	getsSecret := slices.Contains([]string{"http", "https", "etcd"}, schemeOf(next))
+	if vouched || !getsSecret || hostOf(former) == hostOf(next) {
+		return nil
+	}
+	for _, flag := range []string{"arbiter-token-file", "arbiter-password-file"} {
+		if file := in.get(flag); file != "" && !slices.Contains(in.given, setting.Variable(flag)) {
+			return ui.Hint(ui.UsageError("nothing was installed: %s is the secret for %s, "+
+				"and --arbiter names another host", file, redact.URLs(former)),
+				"pass --"+flag+" with the new store's file, or with this one if the server is the same")
+		}
+	}
+	return nil
+}
+
 // dropServerAccess is for a move to another kind of store, which would refuse the former token,
 // fail on the former CA, or get the former password.
 func (in *installation) dropServerAccess(scheme string) error {
 	former, err := in.service.Setting("arbiter")
 	kind := strings.NewReplacer("https", "http").Replace
-	if former == "" || kind(schemeOf(former)) == kind(scheme) {
+	switch {
+	case former == "":
 		return err
+	case kind(schemeOf(former)) == kind(scheme):
+		return in.guardServerSecret()
 	}
 	advice := "; pass it to this command if the new store needs it"
 	if in.options.JoinToken != nil { // it has all that the new store needs

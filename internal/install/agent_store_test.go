@@ -19,6 +19,7 @@ import (
 	"twok/internal/daemon/setting"
 	"twok/internal/install/systemd"
 	"twok/internal/pair/stores"
+	"twok/internal/ui"
 	"twok/testing/lab"
 )
 
@@ -143,6 +144,36 @@ func TestAnotherKindOfStoreGetsNoServersToken(t *testing.T) {
 		noError(t, in.storeGiven())
 		if got := in.get("arbiter-ca-file") + in.get("arbiter-token-file"); got != want {
 			t.Errorf("%s: %q", url, got)
+		}
+	}
+}
+
+func TestAnotherHostGetsNoInstalledSecretUnasked(t *testing.T) {
+	const (
+		token    = "TWOK_ARBITER=https://old/pair\nTWOK_ARBITER_TOKEN_FILE=/token"
+		password = "TWOK_ARBITER=etcd://a:1,b:1/pair\nTWOK_ARBITER_PASSWORD_FILE=/password"
+		ca       = "\nTWOK_ARBITER_CA_FILE=/ca"
+	)
+	for _, c := range []struct{ installed, url, flag, value, asksFor string }{
+		{token, "https://new/pair", "", "", "--arbiter-token-file"},
+		{token + ca, "https://new/pair", "arbiter-ca-file", "/other", "--arbiter-token-file"},
+		{token + ca, "https://new/pair", "arbiter-ca-file", "", "--arbiter-token-file"},
+		{token + ca, "http://new/pair", "", "", "--arbiter-token-file"},
+		{password, "etcd://a:1,c:1/pair", "", "", "--arbiter-password-file"},
+		{token, "https://OLD/other", "arbiter-ca-file", "/other", ""},
+		{token, "https://new/pair", "arbiter-token-file", "/token", ""},
+		{token, "https://new/pair", "arbiter-token-file", "", ""},
+		{token + ca, "https://new/pair", "", "", ""},
+		{password + ca, "etcd://c:1/pair", "", "", ""},
+	} {
+		in, _ := reinstalling(t, c.installed)
+		in.options.Values = map[string]string{"arbiter": c.url}
+		if c.flag != "" {
+			in.options.Values[c.flag] = c.value
+		}
+		err := in.storeGiven()
+		if (err != nil) != (c.asksFor != "") || !strings.Contains(ui.HintOf(err), c.asksFor) {
+			t.Errorf("%+v: %v", c, err)
 		}
 	}
 }

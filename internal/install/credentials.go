@@ -16,14 +16,20 @@ import (
 func sameStore(a, b string) bool {
 	server := func(raw string) string {
 		at, query, _ := strings.Cut(stores.Location(raw), "?")
-		scheme, rest, _ := strings.Cut(at, "://")
-		host, _, _ := strings.Cut(rest, "/")
+		scheme, _, _ := strings.Cut(at, "://")
 		if values, err := url.ParseQuery(query); err == nil {
 			query = values.Encode() // in one order
 		}
-		return scheme + "://" + strings.ToLower(host) + "?" + query
+		return scheme + "://" + hostOf(at) + "?" + query
 	}
 	return a == b || server(a) == server(b) && !strings.HasPrefix(a, "configmap:")
+}
+
+// hostOf is the host and port in a record's URL. That of etcd has a list, which net/url refuses.
+func hostOf(record string) string {
+	_, rest, _ := strings.Cut(record, "://")
+	host, _, _ := strings.Cut(rest, "/")
+	return strings.ToLower(host)
 }
 
 // credentialGroup names the variables that only make sense together. It is empty for a variable
