@@ -25,30 +25,29 @@ func (in *installation) prepareStore() error {
 	if slices.Contains(in.storeSchemes(), "s3") {
 		in.reviewSessionToken()
 	}
-	return errors.Join(in.dropServerAccess(scheme), in.storeCloudCredentials(scheme),
+	return errors.Join(in.dropServerAccess(), in.storeCloudCredentials(scheme), in.guardSecrets(),
 		in.dropStoreVariables(), in.restoreProxy(), in.acceptFormerArbiter())
 }
 
-// guardServerSecret refuses to send the installed token or password to another host, which may be
-// another server or a mistyped name. The installed CA vouches for a new address of the same server.
-func (in *installation) guardServerSecret() error {
-	installed, err := systemd.ReadSettings(in.service.SettingsFile)
-	if err != nil || in.options.JoinToken != nil { // it replaces both
+// guardSecrets refuses to send an installed secret to another server of the same kind. Only the
+// user knows whether that is a new address, another store or a mistyped name.
+func (in *installation) guardSecrets() error {
+	former, err := in.service.Setting("arbiter")
+	next := in.get("arbiter")
+	if err != nil || in.options.JoinToken != nil || kindOf(former) != kindOf(next) ||
+		!reachesAnother(former, next) {
 		return err
 	}
-	former, next := in.service.value(installed, "arbiter"), in.get("arbiter")
-	ca := in.get("arbiter-ca-file")
-	vouched := ca != "" && ca == in.service.value(installed, "arbiter-ca-file") &&
-		schemeOf(next) != "http"
-	getsSecret := slices.Contains([]string{"http", "https", "etcd"}, schemeOf(next))
-	if vouched || !getsSecret || hostOf(former) == hostOf(next) {
-		return nil
-	}
-	for _, flag := range []string{"arbiter-token-file", "arbiter-password-file"} {
-		if file := in.get(flag); file != "" && !slices.Contains(in.given, setting.Variable(flag)) {
-			return ui.Hint(ui.UsageError("nothing was installed: %s is the secret for %s, "+
-				"and --arbiter names another host", file, redact.URLs(former)),
-				"pass --"+flag+" with the new store's file, or with this one if the server is the same")
+	for _, name := range []string{"token-file", "password-file", "credentials-file"} {
+		flag := "arbiter-" + name
+		file := in.get(flag)
+		isNew := slices.Contains(in.given, setting.Variable(flag)) ||
+			slices.ContainsFunc(in.Files, func(f systemd.File) bool { return f.Path == file })
+		if file != "" && !isNew {
+			return ui.Hint(ui.UsageError("nothing was installed: %s was installed for %s, "+
+				"and would be sent to %s", file, redact.URLs(former), redact.URLs(next)),
+				"pass --"+flag+" with the new store's file, which may be this one, "+
+					"or with '' if it needs none; for twok's own server, use --join")
 		}
 	}
 	return nil
@@ -56,14 +55,10 @@ func (in *installation) guardServerSecret() error {
 
 // dropServerAccess is for a move to another kind of store, which would refuse the former token,
 // fail on the former CA, or get the former password.
-func (in *installation) dropServerAccess(scheme string) error {
+func (in *installation) dropServerAccess() error {
 	former, err := in.service.Setting("arbiter")
-	kind := strings.NewReplacer("https", "http").Replace
-	switch {
-	case former == "":
+	if former == "" || kindOf(former) == kindOf(in.get("arbiter")) {
 		return err
-	case kind(schemeOf(former)) == kind(scheme):
-		return in.guardServerSecret()
 	}
 	advice := "; pass it to this command if the new store needs it"
 	if in.options.JoinToken != nil { // it has all that the new store needs
@@ -80,7 +75,7 @@ func (in *installation) dropServerAccess(scheme string) error {
 		case isFound && in.options.JoinToken != nil: // the token's own replaces it
 		case isFound:
 			fmt.Fprintf(in.options.Log, "%s is used for the new store too; if that is wrong, "+
-				"pass --%s with another file or with ''\n", value, flag)
+				"pass --%s with another file, or delete this one and pass ''\n", value, flag)
 		default:
 			fmt.Fprintf(in.options.Log, "--%s of the former store is dropped%s\n", flag, advice)
 			in.Settings.Set(variable, "")
@@ -99,6 +94,9 @@ func schemeOf(record string) string {
 	scheme, _, _ := strings.Cut(stores.Normalize(record), "://")
 	return scheme
 }
+
+// kindOf is the kind of store, with or without TLS.
+func kindOf(record string) string { return strings.Replace(schemeOf(record), "https", "http", 1) }
 
 // storeSchemes are those of the record and of the backups.
 func (in *installation) storeSchemes() []string {
@@ -175,8 +173,9 @@ func (in *installation) storeCloudCredentials(scheme string) error {
 	if err != nil || in.get(flag) != "" && sameStore(former, in.get("arbiter")) {
 		return err // a shell may have those variables for other work
 	}
-	if former != "" && schemeOf(former) != scheme {
-		in.Settings.Set(setting.Variable(flag), "") // it was the other cloud's
+	if former != "" && schemeOf(former) != scheme && in.get(flag) != "" {
+		fmt.Fprintf(in.options.Log, "--%s of the former store is dropped\n", flag)
+		in.Settings.Set(setting.Variable(flag), "")
 	}
 	return in.takeCloudVariables(scheme, "arbiter")
 }

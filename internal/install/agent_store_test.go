@@ -138,7 +138,7 @@ func TestJoinThroughAProxy(t *testing.T) {
 
 func TestAnotherKindOfStoreGetsNoServersToken(t *testing.T) {
 	for url, want := range map[string]string{"gs://b/pair": "", "s3://b/pair": "", "etcd://h:2379/pair": "",
-		"configmap://n/pair": "", "https://new/pair": "/ca/token"} {
+		"configmap://n/pair": "", "https://old/new": "/ca/token"} {
 		in, _ := reinstalling(t, "TWOK_ARBITER=https://old/pair", "TWOK_ARBITER_CA_FILE=/ca", "TWOK_ARBITER_TOKEN_FILE=/token")
 		in.options.Values = map[string]string{"arbiter": url}
 		noError(t, in.storeGiven())
@@ -152,23 +152,28 @@ func TestAnotherHostGetsNoInstalledSecretUnasked(t *testing.T) {
 	const (
 		token    = "TWOK_ARBITER=https://old/pair\nTWOK_ARBITER_TOKEN_FILE=/token"
 		password = "TWOK_ARBITER=etcd://a:1,b:1/pair\nTWOK_ARBITER_PASSWORD_FILE=/password"
-		ca       = "\nTWOK_ARBITER_CA_FILE=/ca"
+		sas      = "TWOK_ARBITER=azblob://c/pair?storage_account=one\nTWOK_ARBITER_CREDENTIALS_FILE=/sas"
+		key      = "TWOK_ARBITER=gs://b/pair\nTWOK_ARBITER_CREDENTIALS_FILE=/key"
 	)
 	for _, c := range []struct{ installed, url, flag, value, asksFor string }{
 		{token, "https://new/pair", "", "", "--arbiter-token-file"},
-		{token + ca, "https://new/pair", "arbiter-ca-file", "/other", "--arbiter-token-file"},
-		{token + ca, "https://new/pair", "arbiter-ca-file", "", "--arbiter-token-file"},
-		{token + ca, "http://new/pair", "", "", "--arbiter-token-file"},
+		{token + "\nTWOK_ARBITER_CA_FILE=/ca", "https://new/pair", "", "", "--arbiter-token-file"},
+		{token, "http://new/pair", "", "", "--arbiter-token-file"},
 		{password, "etcd://a:1,c:1/pair", "", "", "--arbiter-password-file"},
+		{sas, "azblob://c/pair?storage_account=two", "", "", "--arbiter-credentials-file"},
+		{key, "gs://b/pair?endpoint=https://other", "", "", "--arbiter-credentials-file"},
 		{token, "https://OLD/other", "arbiter-ca-file", "/other", ""},
 		{token, "https://new/pair", "arbiter-token-file", "/token", ""},
 		{token, "https://new/pair", "arbiter-token-file", "", ""},
-		{token + ca, "https://new/pair", "", "", ""},
-		{password + ca, "etcd://c:1/pair", "", "", ""},
+		{password, "etcd://b:1/pair", "", "", ""},
+		{sas, "azblob://d/pair?storage_account=one", "", "", ""},
+		{sas, "azblob://c/pair?storage_account=two", "AZURE_STORAGE_KEY", "new", ""},
 	} {
 		in, _ := reinstalling(t, c.installed)
 		in.options.Values = map[string]string{"arbiter": c.url}
-		if c.flag != "" {
+		if strings.HasPrefix(c.flag, "AZURE") {
+			t.Setenv(c.flag, c.value)
+		} else if c.flag != "" {
 			in.options.Values[c.flag] = c.value
 		}
 		err := in.storeGiven()

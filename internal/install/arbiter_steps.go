@@ -99,10 +99,13 @@ func copySteps(host, record, ca string, hasToken bool) []string {
 	if ca != "" {
 		steps = append(steps, "  scp "+from+ca+" "+agent.copyPath("TWOK_ARBITER_CA_FILE"))
 	}
+	install := "  twok service install agent --arbiter " + record
 	if hasToken {
-		steps = append(steps, "  scp "+from+arbiterToken+" "+agent.copyPath("TWOK_ARBITER_TOKEN_FILE"))
+		token := agent.copyPath("TWOK_ARBITER_TOKEN_FILE")
+		steps = append(steps, "  scp "+from+arbiterToken+" "+token)
+		install += " --arbiter-token-file " + token // an installed agent has to be told that it is new
 	}
-	return append(steps, "  twok service install agent --arbiter "+record,
+	return append(steps, install,
 		"", "Give each pair a unique name instead of my-pair. On the nodes of a kubeadm cluster,",
 		"use `twok kubeadm install` instead of `twok service install agent`.",
 		"Add the flags for your own CA and credentials: see `twok help service install agent`.")

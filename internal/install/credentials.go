@@ -25,6 +25,20 @@ func sameStore(a, b string) bool {
 	return a == b || server(a) == server(b) && !strings.HasPrefix(a, "configmap:")
 }
 
+// reachesAnother says whether the next URL sends a secret to a server that the former one has not.
+// Both are of one kind. S3 gets only a signature, and a ConfigMap's URL names no server.
+func reachesAnother(former, next string) bool {
+	switch kindOf(next) {
+	case "azblob", "gs":
+		return !stores.SameService(former, next)
+	case "http", "etcd":
+		known := strings.Split(hostOf(former), ",")
+		return slices.ContainsFunc(strings.Split(hostOf(next), ","),
+			func(host string) bool { return !slices.Contains(known, host) })
+	}
+	return false
+}
+
 // hostOf is the host and port in a record's URL. That of etcd has a list, which net/url refuses.
 func hostOf(record string) string {
 	_, rest, _ := strings.Cut(record, "://")
