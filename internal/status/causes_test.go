@@ -3,6 +3,7 @@ package status
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"twok/internal/pair/agentreport"
 	f "twok/internal/pair/failover"
@@ -20,6 +21,17 @@ func TestAFailedCheckIsNotBlamedOnTheLink(t *testing.T) {
 	}
 }
 
+func TestAnotherReasonIsNotBlamedOnTheLink(t *testing.T) {
+	_, _, confirmed, _ := stubpair.Records(0)
+	pair := stubpair.Pair{Rec: confirmed,
+		A: stubpair.Site{Etcd: "alone", Role: f.Alone, Why: "alone"},
+		B: stubpair.Site{Role: f.Lost, Why: "foreign-learner"}}
+	out, _, _ := show(t, pair.Serve(t, "b"), false)
+	if !strings.Contains(out, "see foreign-learner") || strings.Contains(out, "reach each other") {
+		t.Error(out)
+	}
+}
+
 func TestTheCheckThatBarsAMemberIsShownWhileItIsOut(t *testing.T) {
 	locks := agentreport.Check{Name: "locks", State: "refused", Detail: "db: denied", Remedy: "own it"}
 	other := agentreport.Check{Name: "other-member", State: "refused"}
@@ -28,6 +40,10 @@ func TestTheCheckThatBarsAMemberIsShownWhileItIsOut(t *testing.T) {
 	got := findings(Pair{State: Alone, Members: []Member{b}})
 	if len(got) != 1 || got[0].Check != locks {
 		t.Errorf("%+v", got)
+	}
+	full := fillScreen("", Pair{State: Alone, Members: []Member{b}}, time.Now(), 0)
+	if !strings.Contains(full, locks.Detail) {
+		t.Errorf("on a full screen: %s", full)
 	}
 }
 

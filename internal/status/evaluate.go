@@ -251,6 +251,12 @@ func (ev *evaluation) evaluateAlone(alone []Member) {
 		ev.setState(Alone, "%s accepts writes alone.", m)
 		rejoin := "The other member rejoins when the two reach each other. " +
 			"If it does not, run twok status there."
+		held := ev.filter(func(o Member) bool {
+			waitsForLink := []failover.Reason{failover.SurvivorSilent, failover.NamedOther,
+				failover.StoppedOnLoss}
+			return o.ID != m.ID && o.agent != nil && o.Remedy != "" &&
+				!slices.ContainsFunc(waitsForLink, o.says)
+		})
 		switch {
 		case says(failover.SplitBrain):
 			rejoin = "The other member was stopped, because it led alone too."
@@ -264,6 +270,8 @@ func (ev *evaluation) evaluateAlone(alone []Member) {
 			rejoin = "The other member is rejoining. If that takes long, run twok status there."
 		case m.says(failover.AloneUnclaimed), ev.rec != nil && !namesLoneSurvivor(ev.rec):
 			rejoin = "No claim caused this, so the other member does not rejoin automatically."
+		case len(held) > 0:
+			rejoin = "The other member has not rejoined: see " + held[0].Reason + "."
 		}
 		ev.setOutlook("%s leads alone. If it is lost, writes stop until it is back. %s", m, rejoin)
 	}

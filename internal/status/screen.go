@@ -38,6 +38,7 @@ func rows(text string) (n int) {
 type finding struct {
 	agentreport.Check
 	members []string
+	bars    bool // it keeps a member from rejoining
 }
 
 func (f finding) text() string {
@@ -68,6 +69,7 @@ func findings(p Pair) (all []finding) {
 					all = append(all, finding{Check: c})
 				}
 				all[i].members = append(all[i].members, m.String())
+				all[i].bars = all[i].bars || bars
 			}
 		}
 	}
@@ -127,7 +129,7 @@ func claimsText(r *arbiter.Record, now time.Time, maxRows int) string {
 func fillScreen(text string, p Pair, now time.Time, maxRows int) string {
 	var rest []finding
 	for _, f := range findings(p) {
-		if preflight.Is(f.Name, preflight.Urgent) { // shown even if it does not fit
+		if f.bars || preflight.Is(f.Name, preflight.Urgent) { // shown even if it does not fit
 			text += f.text()
 		} else {
 			rest = append(rest, f)
