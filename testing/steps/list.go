@@ -19,6 +19,7 @@ const (
 	withDeb   = "TWOK_DIST=$PWD/bin/dist "
 	onSites   = goTest + "./testing/e2e/sites "
 	onMachine = withDeb + goTest + "./testing/e2e/machines "
+	links     = "TWOK_LINKS_FOR=${TWOK_LINKS_FOR:-10m} " + withAPI + onSites
 	nodeloss  = withAPI + goTest + "./testing/e2e/nodeloss "
 	stand     = goTest + "./testing/kubernetes/stand "
 	kubeadm   = withDeb + goTest + "./testing/kubernetes/kubeadm "
@@ -146,8 +147,10 @@ var List = []Step{
 	{Target: "test-leader-full", Tier: CheckAll, Needs: namespaces, Reads: Product, Run: []string{
 		"TWOK_LEADER=1 " + onSites + "-parallel 6 -run ^TestLeader -skip BusyMachine",
 		"TWOK_LEADER=1 " + onSites + "-run ^TestLeaderBusyMachine"}},
+	// Three clusters with API servers saturate two cores, and then etcd itself loses its leader.
 	{Target: "test-links", Tier: CheckAll, Needs: clusters, Reads: Product, Run: []string{
-		"TWOK_LINKS_FOR=${TWOK_LINKS_FOR:-10m} " + withAPI + onSites + "-parallel 3 -run ^TestLinks"}},
+		links + "-parallel 2 -run ^TestLinksCommands",
+		links + "-parallel 5 -run ^TestLinks -skip Commands"}},
 	{Target: "test-proxy-full", Tier: CheckAll, Needs: clusters, Reads: Product, Make: twok, Run: []string{
 		withAPI + onSites + "-run ^TestProxy",
 		"TWOK_KUBERNETES=proxy " + stand + "-run KubeletBehindProxy"}},
