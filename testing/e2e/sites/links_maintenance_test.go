@@ -34,7 +34,8 @@ func TestLinksMaintenance(t *testing.T) {
 		if profile == "cities" && p.warnsOfTiming("3s") { // on other links the installer may choose more
 			t.Error("the shipped claim-after causes a warning")
 		}
-		if profile != "cities" && !p.warnsOfTiming("1s") {
+		isFar := profile == "far" || profile == "lossy" // the others have a round trip of 20 ms
+		if isFar && !p.warnsOfTiming("1s") {
 			t.Error("a claim-after of 1s causes no warning")
 		}
 
