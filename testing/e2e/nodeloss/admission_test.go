@@ -49,7 +49,7 @@ func TestHangingWebhook(t *testing.T) {
 	}
 	s.create(admission+"validatingwebhookconfigurations", "metadata: {name: $ID}\nwebhooks:"+
 		hook("objects", "nodes, nodes/status, pods, pods/status", delay)+
-		hook("events", "events", 3*delay))
+		hook("events", "events", 30*time.Second)) // the most that Kubernetes allows
 	s.until("the webhook is called", func() bool {
 		s.patch(s.a.path()+"?dryRun=All", "metadata: {labels: {tried: once}}")
 		return called.Load()

@@ -1,6 +1,7 @@
 package nodeloss
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -8,6 +9,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,7 +33,6 @@ type machine struct {
 	silent atomic.Bool // to probes
 	cutOff atomic.Bool // from the API
 	hangs  atomic.Bool // its container runtime
-	probes atomic.Int32
 	// holdsReports keeps its kubelet from correcting the readiness of running pods.
 	holdsReports atomic.Bool
 
@@ -51,7 +53,6 @@ func (s *scenario) newMachine(name string) *machine {
 		if m.silent.Load() {
 			panic(http.ErrAbortHandler)
 		}
-		m.probes.Add(1)
 	})
 	// The port stays taken for as long as it is probed.
 	s.Cleanup(func() {
@@ -108,6 +109,13 @@ func (m *machine) nodeName() string      { return m.s.id + "-" + m.name }
 func (m *machine) path() string          { return kube.NodePath(m.nodeName()) }
 func (m *machine) node() *corev1.Node    { return m.s.nodes.get(m.nodeName()) }
 func (m *machine) state() nodeloss.State { return nodeloss.StateOf(m.node()) }
+
+// isReached asks the controller's state file. A probe that the port has answered may have timed out.
+func (m *machine) isReached() bool {
+	text, err := os.ReadFile(filepath.Join(m.s.b.runDir, "boot.json"))
+	address := netip.AddrPortFrom(kube.InternalIP(m.node()), m.s.port)
+	return err == nil && bytes.Contains(text, []byte(address.String()))
+}
 
 func (m *machine) startWatcher() {
 	s := m.s

@@ -126,7 +126,7 @@ func (s *scenario) start() {
 	}
 	for _, m := range s.machines {
 		s.until(m.name+" is watched and reached", func() bool {
-			return m.state().Watched && (m == s.b || m.silent.Load() || m.probes.Load() >= 2)
+			return m.state().Watched && (m == s.b || m.silent.Load() || m.isReached())
 		})
 	}
 }
