@@ -167,6 +167,12 @@ func (w *installation) repeatArbiter() {
 	for _, host := range []string{"arbiter.example", w.net.Host("third")} {
 		w.a.Run("set -a; . /etc/twok/agent.env; twok arbiter show --arbiter https://" + host + ":7379/my-pair")
 	}
+	move := "twok service install agent --arbiter https://" + w.net.Host("third") + ":7379/my-pair"
+	w.same(w.a.Machine, files+"; "+pid("twok-agent"), func() {
+		w.a.Says(move, 2, "nothing was installed", "would be sent to", "--arbiter-token-file")
+		w.a.Says(move+" --arbiter-token-file /etc/twok/arbiter-token --print", 0,
+			"TWOK_ARBITER=https://"+w.net.Host("third"))
+	})
 }
 
 // replaceHandWritten installs over a unit that a person wrote, and lets that agent run as root.
