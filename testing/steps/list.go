@@ -147,7 +147,7 @@ var List = []Step{
 	{Target: "test-leader-full", Tier: CheckAll, Needs: namespaces, Reads: Product, Run: []string{
 		"TWOK_LEADER=1 " + onSites + "-parallel 6 -run ^TestLeader -skip BusyMachine",
 		"TWOK_LEADER=1 " + onSites + "-run ^TestLeaderBusyMachine"}},
-	// Three clusters with API servers saturate two cores, and then etcd itself loses its leader.
+	// Three clusters with API servers saturate two cores, and the proxies would react to that.
 	{Target: "test-links", Tier: CheckAll, Needs: clusters, Reads: Product, Run: []string{
 		links + "-parallel 2 -run ^TestLinksCommands",
 		links + "-parallel 5 -run ^TestLinks -skip Commands"}},
