@@ -138,12 +138,21 @@ func (in *installation) addArbiterAccess() (err error) {
 		}
 	}
 	for _, flag := range in.arbiterFileFlags() {
-		path := in.service.copyPath(setting.Variable(flag))
-		if _, statErr := os.Stat(path); statErr == nil && !in.isGiven(flag) {
+		if path := in.foundArbiterFile(flag); path != "" {
 			in.setDefault(flag, path)
 		}
 	}
 	return err
+}
+
+// foundArbiterFile is the file that the installer would take by itself for a flag, or empty.
+func (in *installation) foundArbiterFile(flag string) string {
+	path := in.service.copyPath(setting.Variable(flag))
+	_, err := os.Stat(path)
+	if err != nil || in.isGiven(flag) || !slices.Contains(in.arbiterFileFlags(), flag) {
+		return ""
+	}
+	return path
 }
 
 // arbiterFileFlags are the flags whose files the installer looks for by itself.

@@ -92,7 +92,7 @@ func TestWhatCountsAsANewInstallation(t *testing.T) {
 	}{
 		"an upgrade":              {true, Options{Stage: Joining, OtherAgent: other}, "", false, "7s"},
 		"back after a removal":    {false, Options{}, "arbiter=" + server, false, "7s"},
-		"with another arbiter":    {false, Options{}, "arbiter=https://new/pair", true, "7s"},
+		"with another arbiter":    {false, Options{}, "arbiter=https://new/pair arbiter-token-file=", true, "7s"},
 		"pair init after removal": {false, Options{Stage: Single}, "", true, "7s"},
 		"pair join after leave":   {false, Options{Stage: Joining, OtherAgent: other}, "", true, "4s"},
 	} {

@@ -1,6 +1,7 @@
 package install
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -40,7 +41,7 @@ func (in *installation) guardSecrets() error {
 	}
 	for _, name := range []string{"token-file", "password-file", "credentials-file"} {
 		flag := "arbiter-" + name
-		file := in.get(flag)
+		file := cmp.Or(in.get(flag), in.foundArbiterFile(flag))
 		isNew := slices.Contains(in.given, setting.Variable(flag)) ||
 			slices.ContainsFunc(in.Files, func(f systemd.File) bool { return f.Path == file })
 		if file != "" && !isNew {

@@ -183,6 +183,16 @@ func TestAnotherHostGetsNoInstalledSecretUnasked(t *testing.T) {
 	}
 }
 
+func TestAnotherHostGetsNoLeftoverToken(t *testing.T) {
+	in, _ := reinstalling(t, "TWOK_ARBITER=https://old/pair")
+	token := in.service.copyPath("TWOK_ARBITER_TOKEN_FILE")
+	noError(t, os.WriteFile(token, []byte("the former store's"), 0o600))
+	in.options.Values = map[string]string{"arbiter": "https://new/pair"}
+	if err := in.storeGiven(); err == nil || !strings.Contains(err.Error(), token) {
+		t.Errorf("%s would be sent: %v", token, err)
+	}
+}
+
 func TestAMoveFromEtcdSaysWhichCredentialsItDrops(t *testing.T) {
 	in, log := reinstalling(t, "TWOK_ARBITER=etcd://h:2379/pair", "TWOK_ARBITER_USER=twok",
 		"TWOK_ARBITER_PASSWORD_FILE=/password")
