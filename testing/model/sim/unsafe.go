@@ -11,8 +11,10 @@ import (
 
 // endEtcd ends etcd for an action, and remembers whether the core knew of the flag when it asked.
 func (a *agent) endEtcd(j *job, keep int) {
-	// The flag changes nothing for a member that is alone already.
-	if a.s.n != nil && a.st.Section != failover.StartCheck {
+	// The flag changes nothing for a member that is alone already. If the stop for the check of its
+	// start fails, the fence repeats it.
+	checksStart := a.st.Section == failover.StartCheck || a.st.Fence.Why == failover.StartWaits
+	if a.s.n != nil && !checksStart {
 		a.endedUnsafe = j.unsafe
 	}
 	a.s.crash(keep)
