@@ -30,7 +30,10 @@ const steerRequest = "GET / HTTP/1.1\r\nHost: kubernetes\r\n\r\n"
 func (n *steeredNode) dial(from string, to netip.AddrPort, patience time.Duration) (conn net.Conn, err error) {
 	err = n.in(from, func() error {
 		if !to.Addr().Is4In6() {
-			conn, err = (&net.Dialer{Timeout: patience, KeepAlive: -1}).Dial("tcp", to.String())
+			// bind() reserves the port. connect() may share one between the Service and its server,
+			// and after a translation packet by packet those two are the same connection.
+			dialer := net.Dialer{Timeout: patience, KeepAlive: -1, LocalAddr: &net.TCPAddr{}}
+			conn, err = dialer.Dial("tcp", to.String())
 			return err
 		}
 		fd, err := unix.Socket(unix.AF_INET6, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
