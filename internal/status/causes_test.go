@@ -32,6 +32,18 @@ func TestAnotherReasonIsNotBlamedOnTheLink(t *testing.T) {
 	}
 }
 
+func TestAMemberThatWaitsForTheSurvivorIsToldOfTheLink(t *testing.T) {
+	_, _, confirmed, _ := stubpair.Records(0)
+	for _, why := range []f.Reason{f.SurvivorSilent, f.DiskBlank, f.Overridden} {
+		pair := stubpair.Pair{Rec: confirmed,
+			A: stubpair.Site{Etcd: "alone", Role: f.Alone, Why: "alone"},
+			B: stubpair.Site{Role: f.Lost, Why: why.String()}}
+		if out, _, _ := show(t, pair.Serve(t, "b"), false); !strings.Contains(out, "reach each other") {
+			t.Error(out)
+		}
+	}
+}
+
 func TestTheCheckThatBarsAMemberIsShownWhileItIsOut(t *testing.T) {
 	locks := agentreport.Check{Name: "locks", State: "refused", Detail: "db: denied", Remedy: "own it"}
 	other := agentreport.Check{Name: "other-member", State: "refused"}

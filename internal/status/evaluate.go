@@ -253,7 +253,7 @@ func (ev *evaluation) evaluateAlone(alone []Member) {
 			"If it does not, run twok status there."
 		held := ev.filter(func(o Member) bool {
 			waitsForLink := []failover.Reason{failover.SurvivorSilent, failover.NamedOther,
-				failover.StoppedOnLoss}
+				failover.StoppedOnLoss, failover.DiskBlank, failover.Overridden}
 			return o.ID != m.ID && o.agent != nil && o.Remedy != "" &&
 				!slices.ContainsFunc(waitsForLink, o.says)
 		})
