@@ -60,6 +60,9 @@ func (in *installation) acceptFormerArbiter() error {
 	case !hasToken && url != in.service.value(installed, "former-arbiter"):
 		fmt.Fprintln(in.options.Log, "warning: --former-arbiter is not the installed arbiter, so "+
 			"provide the credentials that it needs: docs/tasks/move-store.md#the-former-arbiter")
+		if reachesAnother(in.service.value(installed, "former-arbiter"), url) {
+			in.Settings.Set(setting.Variable("former-arbiter-token-file"), "")
+		}
 	}
 	return nil
 }

@@ -30,25 +30,25 @@ func (in *installation) prepareStore() error {
 		in.dropStoreVariables(), in.restoreProxy(), in.acceptFormerArbiter())
 }
 
-// guardSecrets refuses to send an installed secret to another server of the same kind. Only the
-// user knows whether that is a new address, another store or a mistyped name.
+// guardSecrets refuses to send an installed secret to another server. Only the user knows whether
+// that is a new address, another store or a mistyped name.
 func (in *installation) guardSecrets() error {
 	former, err := in.service.Setting("arbiter")
-	next := in.get("arbiter")
-	if err != nil || in.options.JoinToken != nil || kindOf(former) != kindOf(next) ||
-		!reachesAnother(former, next) {
+	if err != nil || in.options.JoinToken != nil || !reachesAnother(former, in.get("arbiter")) {
 		return err
 	}
-	for _, name := range []string{"token-file", "password-file", "credentials-file"} {
-		flag := "arbiter-" + name
-		file := cmp.Or(in.get(flag), in.foundArbiterFile(flag))
-		isNew := slices.Contains(in.given, setting.Variable(flag)) ||
+	for _, secret := range []struct{ flag, otherwise string }{
+		{"arbiter-token-file", ", or with '' if it needs none; twok's own server also takes --join"},
+		{"arbiter-password-file", ", or pass --arbiter-user '' --arbiter-password-file ''"},
+		{"arbiter-credentials-file", ""},
+	} {
+		file := cmp.Or(in.get(secret.flag), in.foundArbiterFile(secret.flag))
+		isNew := slices.Contains(in.given, setting.Variable(secret.flag)) ||
 			slices.ContainsFunc(in.Files, func(f systemd.File) bool { return f.Path == file })
-		if file != "" && !isNew {
-			return ui.Hint(ui.UsageError("nothing was installed: %s was installed for %s, "+
-				"and would be sent to %s", file, redact.URLs(former), redact.URLs(next)),
-				"pass --"+flag+" with the new store's file, which may be this one, "+
-					"or with '' if it needs none; for twok's own server, use --join")
+		if file != "" && !isNew { // the new URL has not been checked for a secret, so it is not shown
+			return ui.Hint(ui.UsageError("nothing was installed: %s may be a secret of %s, "+
+				"and --arbiter names another server", file, redact.URLs(former)),
+				"pass --"+secret.flag+" with the new store's file, which may be this one"+secret.otherwise)
 		}
 	}
 	return nil
@@ -74,7 +74,7 @@ func (in *installation) dropServerAccess() error {
 		switch {
 		case value == "" || slices.Contains(in.given, variable):
 		case isFound && in.options.JoinToken != nil: // the token's own replaces it
-		case isFound:
+		case isFound && name == "ca-file":
 			fmt.Fprintf(in.options.Log, "%s is used for the new store too; if that is wrong, "+
 				"pass --%s with another file, or delete this one and pass ''\n", value, flag)
 		default:
@@ -146,7 +146,14 @@ func (in *installation) dropUnusedCopies() error {
 		}
 		used = append(used, other.Environ()...)
 	}
-	for _, path := range in.service.copies(installed) {
+	copies := in.service.copies(installed)
+	// A later run would find this file by itself, and send it to the new server.
+	token := in.service.copyPath(setting.Variable("arbiter-token-file"))
+	if _, err := os.Lstat(token); err == nil &&
+		reachesAnother(in.service.value(installed, "arbiter"), in.get("arbiter")) {
+		copies = append(copies, token)
+	}
+	for _, path := range copies {
 		names := func(v string) bool { return strings.HasSuffix(v, "="+path) }
 		if !slices.ContainsFunc(used, names) && !slices.Contains(in.Obsolete, path) {
 			in.Obsolete = append(in.Obsolete, path)

@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -184,12 +185,37 @@ func TestAnotherHostGetsNoInstalledSecretUnasked(t *testing.T) {
 }
 
 func TestAnotherHostGetsNoLeftoverToken(t *testing.T) {
-	in, _ := reinstalling(t, "TWOK_ARBITER=https://old/pair")
-	token := in.service.copyPath("TWOK_ARBITER_TOKEN_FILE")
-	noError(t, os.WriteFile(token, []byte("the former store's"), 0o600))
-	in.options.Values = map[string]string{"arbiter": "https://new/pair"}
-	if err := in.storeGiven(); err == nil || !strings.Contains(err.Error(), token) {
-		t.Errorf("%s would be sent: %v", token, err)
+	const variable = "TWOK_ARBITER_TOKEN_FILE"
+	for _, former := range []string{"https://old/pair", "s3://b/pair", "etcd://h:2379/pair"} {
+		for _, isNamed := range []bool{false, true} {
+			in, _ := reinstalling(t, "TWOK_ARBITER="+former)
+			token := in.service.copyPath(variable)
+			noError(t, os.WriteFile(token, []byte("the former store's"), 0o600))
+			if isNamed {
+				in.Settings.Set(variable, token)
+			}
+			in.options.Values = map[string]string{"arbiter": "https://SECRET@new/pair"}
+			err := in.storeGiven()
+			if err == nil || !strings.Contains(err.Error(), token) || strings.Contains(err.Error(), "SECRET") {
+				t.Errorf("from %s, with a setting: %t: %v", former, isNamed, err)
+			}
+		}
+	}
+}
+
+func TestAMoveLeavesNoTokenForALaterRunToFind(t *testing.T) {
+	for former, isDeleted := range map[string]bool{"https://old/pair": true, "s3://b/pair": true,
+		"https://new/other": false, "": false} {
+		in, _ := reinstalling(t, "TWOK_ARBITER="+former)
+		token := in.service.copyPath("TWOK_ARBITER_TOKEN_FILE")
+		noError(t, os.WriteFile(token, []byte("the former store's"), 0o600))
+		in.service.plan = nil // it would look for etcd
+		in.options.RunAs = "root"
+		in.options.Values = map[string]string{"arbiter": "https://new/pair", "arbiter-token-file": ""}
+		noError(t, in.prepare(t.Context()))
+		if slices.Contains(in.Obsolete, token) != isDeleted {
+			t.Errorf("from %q: deletes %q", former, in.Obsolete)
+		}
 	}
 }
 

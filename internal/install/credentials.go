@@ -26,8 +26,11 @@ func sameStore(a, b string) bool {
 }
 
 // reachesAnother says whether the next URL sends a secret to a server that the former one has not.
-// Both are of one kind. S3 gets only a signature, and a ConfigMap's URL names no server.
+// S3 gets only a signature, and a ConfigMap's URL names no server.
 func reachesAnother(former, next string) bool {
+	if kindOf(former) != kindOf(next) {
+		return former != "" && next != ""
+	}
 	switch kindOf(next) {
 	case "azblob", "gs":
 		return !stores.SameService(former, next)
