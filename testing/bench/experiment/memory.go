@@ -19,8 +19,9 @@ import (
 	"twok/walsurgery"
 )
 
-// memoryLimit is what an agent may need for a claim, a rejoin or an undrain, in bytes.
-const memoryLimit = 100e6
+// memoryLimit is what an agent may need for a claim, a rejoin or an undrain, in bytes. It leaves
+// out the pages of the program, whose number depends on the kernel, which can also drop them.
+const memoryLimit = 70e6
 
 // memoryCases are the bytes of all values, and of one.
 var memoryCases = map[string]struct{ total, value int }{
@@ -30,8 +31,8 @@ var memoryCases = map[string]struct{ total, value int }{
 }
 
 // memory fills a pair, and measures what a claim, a rejoin and an undrain need. The kernel refuses
-// the agents memory beyond memoryLimit. An agent that dies of that, or whose resident size is above
-// it, is an error.
+// the agents memory beyond memoryLimit. An agent that dies of that, or whose peak is above it, is
+// an error.
 func memory() Experiment {
 	return Experiment{
 		Name:     "memory",
@@ -169,7 +170,12 @@ func footprint(c *lab.Cluster, do func() (worker string, err error)) (map[string
 		if err != nil {
 			return nil, err
 		}
-		sites[name] = map[string]float64{"wal": float64(wal), "database": float64(database)}
+		program, err := statusBytes(c.Site(name).AgentPID(), "RssFile")
+		if err != nil {
+			return nil, err
+		}
+		sites[name] = map[string]float64{"wal": float64(wal), "database": float64(database),
+			"program": float64(program)}
 		const resetPeak = "5"
 		path := fmt.Sprintf("/proc/%d/clear_refs", c.Site(name).AgentPID())
 		if err := os.WriteFile(path, []byte(resetPeak), 0); err != nil {
@@ -187,7 +193,7 @@ func footprint(c *lab.Cluster, do func() (worker string, err error)) (map[string
 		if err != nil {
 			return nil, err
 		}
-		if peak > memoryLimit {
+		if float64(peak)-sites[name]["program"] > memoryLimit {
 			return nil, fmt.Errorf("the agent of %s took %d MB", name, peak/1e6)
 		}
 		sites[name]["peak"] = float64(peak)
@@ -209,15 +215,15 @@ func dataSizes(c *lab.Cluster, site string) (wal, database int64, err error) {
 	return l.Summary().LogBytes, db.Size(), l.Close()
 }
 
-// limitMemory lets a process map as much more writable memory as its resident size is below
+// limitMemory lets a process map as much more writable memory as its private memory is below
 // memoryLimit. Unlike a cgroup this needs no privilege. It does not count the page cache.
 func limitMemory(pid int) error {
 	mapped, err1 := statusBytes(pid, "VmData")
-	resident, err2 := statusBytes(pid, "VmRSS")
+	private, err2 := statusBytes(pid, "RssAnon")
 	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}
-	limit := uint64(mapped + memoryLimit - resident)
+	limit := uint64(mapped + memoryLimit - private)
 	if err := unix.Prlimit(pid, unix.RLIMIT_DATA, &unix.Rlimit{Cur: limit, Max: limit}, nil); err != nil {
 		return fmt.Errorf("limit the memory of process %d: %w", pid, err)
 	}
