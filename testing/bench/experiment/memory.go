@@ -21,7 +21,8 @@ import (
 
 // memoryLimit is what an agent may need for a claim, a rejoin or an undrain, in bytes. It leaves
 // out the pages of the program, whose number depends on the kernel, which can also drop them.
-const memoryLimit = 70e6
+// Values of 1 MB leave up to 50 MB in use after a collection, and the heap may grow to twice that.
+const memoryLimit = 150e6
 
 // memoryCases are the bytes of all values, and of one.
 var memoryCases = map[string]struct{ total, value int }{
