@@ -267,6 +267,7 @@ func (s *testCluster) turnOn() {
 		s.awaitProblem(z, "an apiserver still reconciles")
 	}
 	s.awaitService("default " + whole)
+	s.awaitWritesAfterDefault()
 	s.settle()
 	versions := fmt.Sprint(s.service().Items)
 	// Of two endpoints with one address kube-proxy takes either, so the routes are left open.
@@ -282,6 +283,25 @@ func (s *testCluster) turnOn() {
 	if out := s.shell(s.docCommands("custom-columns")); strings.Count(out, "true") != 3 {
 		s.t.Errorf("the result is\n%s", out)
 	}
+}
+
+// awaitWritesAfterDefault waits for the one write of each slice that follows a change of the
+// default slice, which is the first in the list.
+func (s *testCluster) awaitWritesAfterDefault() {
+	s.t.Helper()
+	s.until("the slices are newer than the default slice", func(context.Context) error {
+		items := s.service().Items
+		var versions []int
+		for _, x := range items {
+			n, err := strconv.Atoi(x.Metadata.ResourceVersion)
+			s.Must(err)
+			versions = append(versions, n)
+		}
+		if versions[0] != slices.Min(versions) {
+			return fmt.Errorf("they are %v", items)
+		}
+		return nil
+	})
 }
 
 func (s *testCluster) turnOff() {
