@@ -53,7 +53,7 @@ func serviceCommand() *cli.Command {
 // arbiterAccessHelp is part of the help of both commands that install the agent.
 const arbiterAccessHelp = `The installer picks up credentials according to the scheme of --arbiter:
   https      /etc/twok/arbiter-ca.crt and, without --arbiter-user, /etc/twok/arbiter-token,
-             if they exist and no other files are set
+             if they exist and no other files are set; the token only in a first installation
   s3         all AWS_* variables in this command's environment
   configmap  KUBECONFIG
   azblob     the first of AZURE_STORAGE_SAS_TOKEN, AZURE_STORAGE_KEY and

@@ -138,14 +138,20 @@ func (in *installation) addArbiterAccess() (err error) {
 		}
 	}
 	for _, flag := range in.arbiterFileFlags() {
-		if path := in.foundArbiterFile(flag); path != "" {
+		if path := in.foundArbiterFile(flag); path != "" && in.takesFound(flag) {
 			in.setDefault(flag, path)
 		}
 	}
 	return err
 }
 
-// foundArbiterFile is the file that the installer would take by itself for a flag, or empty.
+// takesFound says whether a file counts that no flag names. Beside an installed agent that does
+// without it, a token may be that of a former store.
+func (in *installation) takesFound(flag string) bool {
+	return flag != "arbiter-token-file" || !in.service.IsInstalled() && !IsSupervising()
+}
+
+// foundArbiterFile is the file at the usual place for a flag that was not given, or empty.
 func (in *installation) foundArbiterFile(flag string) string {
 	path := in.service.copyPath(setting.Variable(flag))
 	_, err := os.Stat(path)
@@ -166,12 +172,16 @@ func (in *installation) arbiterFileFlags() []string {
 	return []string{"arbiter-ca-file", "arbiter-token-file"}
 }
 
-// missingArbiterFiles names the files that the installer has looked for and not found.
+// missingArbiterFiles names the files that the installer has not found, or their flags.
 func (in *installation) missingArbiterFiles() string {
 	var paths []string
 	for _, flag := range in.arbiterFileFlags() {
-		if in.get(flag) == "" {
+		switch {
+		case in.get(flag) != "":
+		case in.takesFound(flag):
 			paths = append(paths, in.service.copyPath(setting.Variable(flag)))
+		default:
+			paths = append(paths, "--"+flag)
 		}
 	}
 	return strings.Join(paths, " and no ")

@@ -76,7 +76,7 @@ func checkAgent(ctx context.Context, in *installation, trial *systemd.Trial) err
 		err := fmt.Errorf("nothing was installed: these checks failed: %s", strings.Join(refused, ", "))
 		byArbiter := preflight.Any(report.Checks, preflight.UsesArbiter, check.Refused)
 		if missing := in.missingArbiterFiles(); missing != "" && byArbiter {
-			err = fmt.Errorf("%w. If the arbiter has its own CA and a token, copy them here: "+
+			err = fmt.Errorf("%w. If the arbiter has its own CA and a token, provide them: "+
 				"there is no %s", err, missing)
 		}
 		hint := "docs/reasons.md#check-" + refused[0] + " explains the first one"

@@ -48,7 +48,8 @@ func (in *installation) acceptFormerArbiter() error {
 	}
 	url := stores.Normalize(in.get("former-arbiter"))
 	isInstalled := url == stores.Normalize(in.service.value(installed, "arbiter"))
-	hasToken := in.isGiven("former-arbiter-token-file")
+	token, hasToken := in.get("former-arbiter-token-file"), in.isGiven("former-arbiter-token-file")
+	former := in.service.value(installed, "former-arbiter")
 	switch {
 	case stores.CloudVariables(schemeOf(url)) != nil,
 		isInstalled && in.hasArbiterLogin(installed) && !hasToken:
@@ -57,12 +58,13 @@ func (in *installation) acceptFormerArbiter() error {
 				"twok arbiter init --rebind --old-arbiter: docs/tasks/move-store.md#the-old-record")
 	case isInstalled:
 		in.keepFormerFiles(installed)
-	case !hasToken && url != in.service.value(installed, "former-arbiter"):
+	case !hasToken && token != "" && reachesAnother(former, url):
+		return ui.Hint(ui.UsageError("nothing was installed: %s is the token of the former arbiter, "+
+			"and --former-arbiter names another server", token),
+			"pass --former-arbiter-token-file with that server's file, which may be this one, or with ''")
+	case !hasToken && url != former:
 		fmt.Fprintln(in.options.Log, "warning: --former-arbiter is not the installed arbiter, so "+
 			"provide the credentials that it needs: docs/tasks/move-store.md#the-former-arbiter")
-		if reachesAnother(in.service.value(installed, "former-arbiter"), url) {
-			in.Settings.Set(setting.Variable("former-arbiter-token-file"), "")
-		}
 	}
 	return nil
 }

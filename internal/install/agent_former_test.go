@@ -80,15 +80,14 @@ func TestAFormerArbiterWithoutKeptCredentialsIsWarnedOf(t *testing.T) {
 }
 
 func TestAnotherFormerArbiterGetsNoStoredToken(t *testing.T) {
-	for url, want := range map[string]string{"https://other/p": "", "https://former/q": "/token"} {
+	for url, isRefused := range map[string]bool{"https://other/p": true, "https://former/q": false} {
 		in, _ := reinstalling(t, "TWOK_ARBITER=https://h/p", "TWOK_FORMER_ARBITER=https://former/p",
 			"TWOK_FORMER_ARBITER_TOKEN_FILE=/token")
 		s := setting.Text(new(string), "former-arbiter", "")
 		noError(t, s.Offer("the test", url))
 		in.options.Settings = append(in.options.Settings, s)
-		noError(t, in.storeGiven())
-		if got := in.get("former-arbiter-token-file"); got != want {
-			t.Errorf("%s gets %q", url, got)
+		if err := in.storeGiven(); (err != nil) != isRefused || in.get("former-arbiter-token-file") != "/token" {
+			t.Errorf("%s: %v, with %q", url, err, in.Settings.Environ())
 		}
 	}
 }

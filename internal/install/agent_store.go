@@ -146,14 +146,7 @@ func (in *installation) dropUnusedCopies() error {
 		}
 		used = append(used, other.Environ()...)
 	}
-	copies := in.service.copies(installed)
-	// A later run would find this file by itself, and send it to the new server.
-	token := in.service.copyPath(setting.Variable("arbiter-token-file"))
-	if _, err := os.Lstat(token); err == nil &&
-		reachesAnother(in.service.value(installed, "arbiter"), in.get("arbiter")) {
-		copies = append(copies, token)
-	}
-	for _, path := range copies {
+	for _, path := range in.service.copies(installed) {
 		names := func(v string) bool { return strings.HasSuffix(v, "="+path) }
 		if !slices.ContainsFunc(used, names) && !slices.Contains(in.Obsolete, path) {
 			in.Obsolete = append(in.Obsolete, path)

@@ -9,7 +9,6 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -203,18 +202,12 @@ func TestAnotherHostGetsNoLeftoverToken(t *testing.T) {
 	}
 }
 
-func TestAMoveLeavesNoTokenForALaterRunToFind(t *testing.T) {
-	for former, isDeleted := range map[string]bool{"https://old/pair": true, "s3://b/pair": true,
-		"https://new/other": false, "": false} {
-		in, _ := reinstalling(t, "TWOK_ARBITER="+former)
-		token := in.service.copyPath("TWOK_ARBITER_TOKEN_FILE")
-		noError(t, os.WriteFile(token, []byte("the former store's"), 0o600))
-		in.service.plan = nil // it would look for etcd
-		in.options.RunAs = "root"
-		in.options.Values = map[string]string{"arbiter": "https://new/pair", "arbiter-token-file": ""}
-		noError(t, in.prepare(t.Context()))
-		if slices.Contains(in.Obsolete, token) != isDeleted {
-			t.Errorf("from %q: deletes %q", former, in.Obsolete)
+func TestOnlyAFirstInstallationTakesATokenThatItFinds(t *testing.T) {
+	for _, isInstalled := range []bool{false, true} {
+		in, _ := planningBackups(t, isInstalled, Options{}, []string{"TWOK_ARBITER=" + server})
+		token, missing := in.get("arbiter-token-file"), in.missingArbiterFiles()
+		if (token == "") != isInstalled || strings.Contains(missing, "--arbiter-token-file") != isInstalled {
+			t.Errorf("installed: %t: the token is %q, and there is no %s", isInstalled, token, missing)
 		}
 	}
 }

@@ -169,7 +169,7 @@ func (w *installation) repeatArbiter() {
 	}
 	move := "twok service install agent --arbiter https://" + w.net.Host("third") + ":7379/my-pair"
 	w.same(w.a.Machine, files+"; "+pid("twok-agent"), func() {
-		w.a.Says(move, 2, "nothing was installed", "would be sent to", "--arbiter-token-file")
+		w.a.Says(move, 2, "nothing was installed", "names another server", "--arbiter-token-file")
 		w.a.Says(move+" --arbiter-token-file /etc/twok/arbiter-token --print", 0,
 			"TWOK_ARBITER=https://"+w.net.Host("third"))
 	})
