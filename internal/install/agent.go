@@ -148,7 +148,7 @@ func (in *installation) addArbiterAccess() (err error) {
 // takesFound says whether a file counts that no flag names. Beside an installed agent that does
 // without it, a token may be that of a former store.
 func (in *installation) takesFound(flag string) bool {
-	return flag != "arbiter-token-file" || !in.service.IsInstalled() && !IsSupervising()
+	return flag != "arbiter-token-file" || in.isNew || !in.service.IsInstalled() && !IsSupervising()
 }
 
 // foundArbiterFile is the file at the usual place for a flag that was not given, or empty.
