@@ -145,8 +145,8 @@ func (in *installation) addArbiterAccess() (err error) {
 	return err
 }
 
-// takesFound says whether a file counts that no flag names. Beside an installed agent that does
-// without it, a token may be that of a former store.
+// takesFound says whether the file at the default path is used without its flag. If the installed
+// agent does not use that token, it may be a former store's.
 func (in *installation) takesFound(flag string) bool {
 	return flag != "arbiter-token-file" || in.isNew || !in.service.IsInstalled() && !IsSupervising()
 }

@@ -26,7 +26,7 @@ func sameStore(a, b string) bool {
 }
 
 // reachesAnother says whether the next URL sends a secret to a server that the former one has not.
-// S3 gets only a signature, and a ConfigMap's URL names no server.
+// S3 never gets the secret key, and a ConfigMap's URL names no server.
 func reachesAnother(former, next string) bool {
 	if kindOf(former) != kindOf(next) {
 		return former != "" && next != ""
