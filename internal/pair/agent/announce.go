@@ -199,7 +199,9 @@ func rejoining(s *failover.State) bool {
 }
 
 func rejoinUnderWay(s *failover.State) bool {
-	if !s.Obs.Running || !s.Phase.Rejoins() {
+	// In supervise mode no etcd runs until the data are prepared.
+	prepares := s.Phase == failover.Joining || s.Phase == failover.Preparing
+	if !s.Phase.Rejoins() || !s.Obs.Running && !prepares {
 		return false
 	}
 	return s.Why == failover.None || s.Why == failover.CatchingUpLog
