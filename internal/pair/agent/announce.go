@@ -198,10 +198,12 @@ func rejoining(s *failover.State) bool {
 	return s.Tok.Generation < rec.Era()
 }
 
+// rejoinUnderWay leaves out Joining, which comes again and again while the survivor refuses.
 func rejoinUnderWay(s *failover.State) bool {
-	// In supervise mode no etcd runs until the data are prepared.
-	prepares := s.Phase == failover.Joining || s.Phase == failover.Preparing
-	if !s.Phase.Rejoins() || !s.Obs.Running && !prepares {
+	if s.Phase == failover.Preparing { // in supervise mode no etcd runs meanwhile
+		return true
+	}
+	if !s.Obs.Running || !s.Phase.Rejoins() || s.Phase == failover.Joining {
 		return false
 	}
 	return s.Why == failover.None || s.Why == failover.CatchingUpLog

@@ -21,7 +21,7 @@ func TestAwaitRejoin(t *testing.T) {
 	}{
 		"a large database":     {failover.CatchingUp, failover.CatchingUpLog, true, slow, slow},
 		"a slow disk":          {failover.Preparing, failover.None, false, slow, slow},
-		"a slow survivor":      {failover.Joining, failover.None, false, slow, slow},
+		"no learner is added":  {failover.Joining, failover.None, true, slow, HookTimeout},
 		"it never catches up":  {failover.CatchingUp, failover.CatchingUpLog, true, time.Hour, RejoinHookTimeout},
 		"etcd was never seen":  {failover.CatchingUp, failover.CatchingUpLog, false, time.Hour, HookTimeout},
 		"a hold-down":          {failover.CatchingUp, failover.HoldDown, true, slow, HookTimeout},
