@@ -145,10 +145,10 @@ func (in *installation) addArbiterAccess() (err error) {
 	return err
 }
 
-// takesFound says whether the file at the default path is used without its flag. If the installed
-// agent does not use that token, it may be a former store's.
+// takesFound says whether the file at the default path is used without its flag. If the stored
+// settings do not name that token, it may be a former store's.
 func (in *installation) takesFound(flag string) bool {
-	return flag != "arbiter-token-file" || in.isNew || !in.service.IsInstalled() && !IsSupervising()
+	return flag != "arbiter-token-file" || in.isNew
 }
 
 // foundArbiterFile is the file at the usual place for a flag that was not given, or empty.

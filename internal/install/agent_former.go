@@ -56,6 +56,10 @@ func (in *installation) acceptFormerArbiter() error {
 		return ui.Hint(ui.UsageError("--former-arbiter: the agent cannot keep that store's credentials"),
 			"keep a copy of them, and omit the flag; when the store responds, retire its record with "+
 				"twok arbiter init --rebind --old-arbiter: docs/tasks/move-store.md#the-old-record")
+	case isInstalled && !hasToken && in.reusesTokenFile(installed):
+		return ui.Hint(ui.UsageError("nothing was installed: %s may already be the new arbiter's token, "+
+			"and --former-arbiter would get it", in.get("arbiter-token-file")),
+			"pass --former-arbiter-token-file with that server's file, which may be this one, or with ''")
 	case isInstalled:
 		in.keepFormerFiles(installed)
 	case !hasToken && token != "" && reachesAnother(former, url):
@@ -67,6 +71,14 @@ func (in *installation) acceptFormerArbiter() error {
 			"provide the credentials that it needs: docs/tasks/move-store.md#the-former-arbiter")
 	}
 	return nil
+}
+
+// reusesTokenFile says whether another server gets its token from the installed one's file.
+func (in *installation) reusesTokenFile(installed *systemd.Settings) bool {
+	file := in.get("arbiter-token-file")
+	return file != "" && file == in.service.value(installed, "arbiter-token-file") &&
+		in.isGiven("arbiter-token-file") &&
+		reachesAnother(in.service.value(installed, "arbiter"), in.get("arbiter"))
 }
 
 // hasArbiterLogin says whether these settings have credentials that formerFiles do not cover.

@@ -91,3 +91,36 @@ func TestAnotherFormerArbiterGetsNoStoredToken(t *testing.T) {
 		}
 	}
 }
+
+// The steps that a new arbiter prints copy its token over the installed one.
+func TestTheFormerArbiterGetsNoTokenOfTheNewOne(t *testing.T) {
+	for _, c := range []struct {
+		url, token, formerToken string
+		isRefused               bool
+	}{
+		{"https://new/p", "the installed file", "", true},
+		{"https://new/p", "the installed file", "/old-token", false},
+		{"https://new/p", "/new-token", "", false},
+		{"https://old/q", "the installed file", "", false},
+	} {
+		in, _ := reinstalling(t, "TWOK_ARBITER=https://old/p")
+		file := in.service.copyPath("TWOK_ARBITER_TOKEN_FILE")
+		noError(t, os.WriteFile(file, []byte("the new store's"), 0o600))
+		installed := "TWOK_ARBITER=https://old/p\nTWOK_ARBITER_TOKEN_FILE=" + file
+		noError(t, os.WriteFile(in.service.SettingsFile, []byte(installed), 0o600))
+		for flag, value := range map[string]string{"arbiter": c.url, "former-arbiter": "https://old/p",
+			"arbiter-token-file":        strings.Replace(c.token, "the installed file", file, 1),
+			"former-arbiter-token-file": c.formerToken} {
+			if value != "" {
+				s := setting.Text(new(string), flag, "")
+				noError(t, s.Offer("the test", value))
+				in.options.Settings = append(in.options.Settings, s)
+			}
+		}
+		err := in.storeGiven()
+		asks := strings.Contains(ui.HintOf(err), "--former-arbiter-token-file")
+		if (err != nil) != c.isRefused || asks != c.isRefused {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}

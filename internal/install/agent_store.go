@@ -121,12 +121,12 @@ func (in *installation) dropStoreVariables() error {
 	return nil
 }
 
-// dropUnusedCopies removes the copies that a change of a store leaves without a setting,
+// dropUnusedCopies removes the copies that another store or token leaves without a setting,
 // because they hold valid secrets, and --purge would not find them.
 func (in *installation) dropUnusedCopies() error {
 	installed, err := systemd.ReadSettings(in.service.SettingsFile)
 	stays := func(flag string) bool { return in.service.value(installed, flag) == in.get(flag) }
-	if err != nil || stays("arbiter") && stays("backup") {
+	if err != nil || stays("arbiter") && stays("backup") && stays("arbiter-token-file") {
 		return err
 	}
 	// The services share the directory, so another one may have been given the same file.

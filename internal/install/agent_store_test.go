@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -203,12 +204,31 @@ func TestAnotherHostGetsNoLeftoverToken(t *testing.T) {
 }
 
 func TestOnlyAFirstInstallationTakesATokenThatItFinds(t *testing.T) {
-	for _, isInstalled := range []bool{false, true} {
-		in, _ := planningBackups(t, isInstalled, Options{}, []string{"TWOK_ARBITER=" + server})
+	for name, c := range map[string]struct {
+		hasUnit bool
+		record  string
+		takes   bool
+	}{
+		"an installed agent":    {true, server, false},
+		"a removed one is back": {false, server, false},
+		"another pair":          {false, server + "-other", true},
+	} {
+		in, _ := planningBackups(t, c.hasUnit, Options{}, []string{"TWOK_ARBITER=" + server},
+			"arbiter="+c.record)
 		token, missing := in.get("arbiter-token-file"), in.missingArbiterFiles()
-		if (token == "") != isInstalled || strings.Contains(missing, "--arbiter-token-file") != isInstalled {
-			t.Errorf("installed: %t: the token is %q, and there is no %s", isInstalled, token, missing)
+		if (token != "") != c.takes || strings.Contains(missing, "--arbiter-token-file") == c.takes {
+			t.Errorf("%s: the token is %q, and there is no %s", name, token, missing)
 		}
+	}
+}
+
+// Otherwise --purge would leave it for the next first installation.
+func TestATokenIsDeletedWithItsSetting(t *testing.T) {
+	in, _ := planningBackups(t, true, Options{},
+		[]string{"TWOK_ARBITER=" + server, "TWOK_ARBITER_TOKEN_FILE=DIR/arbiter-token"},
+		"arbiter-token-file=")
+	if want := in.service.copyPath("TWOK_ARBITER_TOKEN_FILE"); !slices.Contains(in.Obsolete, want) {
+		t.Errorf("deletes %q, keeps %q", in.Obsolete, in.Settings.Environ())
 	}
 }
 
