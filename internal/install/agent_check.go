@@ -77,7 +77,7 @@ func checkAgent(ctx context.Context, in *installation, trial *systemd.Trial) err
 		byArbiter := preflight.Any(report.Checks, preflight.UsesArbiter, check.Refused)
 		if missing := in.missingArbiterFiles(); missing != "" && byArbiter {
 			err = fmt.Errorf("%w. If the arbiter has its own CA and a token, provide them: "+
-				"there is no %s", err, missing)
+				"this installation has no %s", err, missing)
 		}
 		hint := "docs/reasons.md#check-" + refused[0] + " explains the first one"
 		if in.options.Stage == InPair {

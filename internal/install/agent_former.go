@@ -88,13 +88,18 @@ func (in *installation) hasArbiterLogin(s *systemd.Settings) bool {
 
 func (in *installation) keepFormerFiles(installed *systemd.Settings) {
 	for _, flag := range formerFiles {
-		if in.isGiven("former-" + flag) {
-			continue
+		if !in.isGiven("former-" + flag) {
+			in.Settings.Set(setting.Variable("former-"+flag), in.service.value(installed, flag))
 		}
-		path, variable := in.service.value(installed, flag), setting.Variable(flag)
-		// Only the files that are about to be replaced are copied: see provideFiles.
+	}
+}
+
+// separateFormerFiles gives the former arbiter its own copy of a file that this or a later
+// installation replaces with the current arbiter's.
+func (in *installation) separateFormerFiles() {
+	for _, flag := range formerFiles {
+		path, variable := in.get("former-"+flag), setting.Variable(flag)
 		if path != in.service.copyPath(variable) {
-			in.Settings.Set(setting.Variable("former-"+flag), path)
 			continue
 		}
 		data, err := textfile.ReadBytes(path)

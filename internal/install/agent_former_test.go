@@ -124,3 +124,28 @@ func TestTheFormerArbiterGetsNoTokenOfTheNewOne(t *testing.T) {
 		}
 	}
 }
+
+func TestTheFormerArbiterSharesNoFileWithTheNewOne(t *testing.T) {
+	for _, flag := range formerFiles {
+		for _, former := range []string{"https://old/p", "https://other/p"} {
+			in, _ := reinstalling(t, "TWOK_ARBITER=https://old/p")
+			file := in.service.copyPath(setting.Variable(flag))
+			noError(t, os.WriteFile(file, []byte("the former store's"), 0o600))
+			for name, value := range map[string]string{"former-arbiter": former, "former-" + flag: file} {
+				s := setting.Text(new(string), name, "")
+				noError(t, s.Offer("the test", value))
+				in.options.Settings = append(in.options.Settings, s)
+			}
+			in.service.plan = nil // it would look for etcd
+			in.options.RunAs = "root"
+			noError(t, in.prepare(t.Context()))
+			own := in.get("former-" + flag)
+			isCopy := func(f systemd.File) bool {
+				return f.Path == own && string(f.Data) == "the former store's"
+			}
+			if own == file || !slices.ContainsFunc(in.Files, isCopy) {
+				t.Errorf("%s of %s is %s", flag, former, own)
+			}
+		}
+	}
+}

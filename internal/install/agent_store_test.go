@@ -328,7 +328,7 @@ func TestAMoveDeletesTheOldCredentials(t *testing.T) {
 		{"gs://b/p", "gs://c/p", cloud, "", "", false},
 		{"s3://b/p", "s3://c/p", aws, "", "", false},
 		{"s3://b/p", "https://h/p", aws, "TWOK_FORMER_ARBITER=s3://b/p", "", false},
-		{"https://h/p", "s3://b/p", token, "TWOK_FORMER_ARBITER_TOKEN_FILE=FILE", "", false},
+		{"https://h/p", "s3://b/p", token, "TWOK_PASSWORD_FILE=FILE", "", false},
 		{"configmap://n/p", "https://h/p", "KUBECONFIG", "", "TWOK_KUBECONFIG=FILE", false},
 	} {
 		in, _ := reinstalling(t)

@@ -259,6 +259,7 @@ func (in *installation) prepare(ctx context.Context) (err error) {
 	if err := in.copyURLs(); err != nil {
 		return err
 	}
+	in.separateFormerFiles()
 	if err := in.provideFiles(); err != nil {
 		return err
 	}
