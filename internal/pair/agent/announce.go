@@ -46,6 +46,9 @@ type announcedStarts struct {
 	rejoinDone atomic.Bool
 	// rejoinUnderWay says that a rejoin has begun, and that nothing but its own work delays it.
 	rejoinUnderWay atomic.Bool
+	// joinFailed says that the agent has to ask again to be added as a learner, which is no progress.
+	// Only afterStep uses it.
+	joinFailed bool
 }
 
 // announcement is a start of etcd that waits for the agent.
@@ -77,7 +80,8 @@ func (a *announcedStarts) state(p etcdprocess.Process, flagsRead bool,
 // afterStep lets the waiting starts go on, unless the core is about to take the locks or may be.
 func (a *announcedStarts) afterStep(e failover.Event, s *failover.State, now time.Time) {
 	a.rejoinDone.Store(!rejoining(s))
-	a.rejoinUnderWay.Store(rejoinUnderWay(s))
+	a.joinFailed = s.JoinWait > 0 || a.joinFailed && s.Phase != failover.Preparing
+	a.rejoinUnderWay.Store(rejoinUnderWay(s, a.joinFailed))
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	// A claimer's etcd must start at once, and an arbiter that is away must not delay a restart.
@@ -198,15 +202,17 @@ func rejoining(s *failover.State) bool {
 	return s.Tok.Generation < rec.Era()
 }
 
-// rejoinUnderWay leaves out Joining, which comes again and again while the survivor refuses.
-func rejoinUnderWay(s *failover.State) bool {
-	if s.Phase == failover.Preparing { // in supervise mode no etcd runs meanwhile
+// rejoinUnderWay does not ask for a running etcd before the data are prepared, because supervise
+// mode has none then.
+func rejoinUnderWay(s *failover.State, joinFailed bool) bool {
+	switch s.Phase {
+	case failover.Joining:
+		return !joinFailed
+	case failover.Preparing:
 		return true
 	}
-	if !s.Obs.Running || !s.Phase.Rejoins() || s.Phase == failover.Joining {
-		return false
-	}
-	return s.Why == failover.None || s.Why == failover.CatchingUpLog
+	return s.Obs.Running && s.Phase.Rejoins() &&
+		(s.Why == failover.None || s.Why == failover.CatchingUpLog)
 }
 
 // awaitRejoin returns when the member is a voter again. etcd tells systemd that it is ready while

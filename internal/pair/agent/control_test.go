@@ -21,7 +21,8 @@ func TestAwaitRejoin(t *testing.T) {
 	}{
 		"a large database":     {failover.CatchingUp, failover.CatchingUpLog, true, slow, slow},
 		"a slow disk":          {failover.Preparing, failover.None, false, slow, slow},
-		"no learner is added":  {failover.Joining, failover.None, true, slow, HookTimeout},
+		"a slow survivor":      {failover.Joining, failover.None, true, slow, slow},
+		"the same, supervised": {failover.Joining, failover.None, false, slow, slow},
 		"it never catches up":  {failover.CatchingUp, failover.CatchingUpLog, true, time.Hour, RejoinHookTimeout},
 		"etcd was never seen":  {failover.CatchingUp, failover.CatchingUpLog, false, time.Hour, HookTimeout},
 		"a hold-down":          {failover.CatchingUp, failover.HoldDown, true, slow, HookTimeout},
@@ -43,6 +44,29 @@ func TestAwaitRejoin(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The agent asks again and again, and each time passes through Joining.
+func TestAwaitRejoinEndsIfNoLearnerIsAdded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var starts announcedStarts
+		refused := failover.State{Phase: failover.Lost, JoinWait: 1}
+		again := failover.State{Phase: failover.Joining}
+		again.Obs.Running = true
+		began := time.Now()
+		starts.afterStep(failover.Event{}, &refused, began)
+		starts.afterStep(failover.Event{}, &again, began)
+		starts.awaitRejoin(t.Context(),
+			func() etcdprocess.Process { return etcdprocess.Process{Running: true} })
+		if got := time.Since(began).Round(time.Second); got != HookTimeout {
+			t.Errorf("waited for %v, want %v", got, HookTimeout)
+		}
+		starts.afterStep(failover.Event{}, &failover.State{Phase: failover.Preparing}, began)
+		starts.afterStep(failover.Event{}, &again, began)
+		if !starts.rejoinUnderWay.Load() {
+			t.Error("the refusal also counts in the next rejoin")
+		}
+	})
 }
 
 func TestAwaitRejoinEndsWithItsEtcd(t *testing.T) {
