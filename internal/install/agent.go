@@ -47,7 +47,6 @@ func planAgent(ctx context.Context, in *installation) (err error) {
 	if in.get("arbiter") == "" {
 		return nil // the caller names the missing flag, before anybody looks for etcd
 	}
-	defer in.tidyFormerFiles() // last, because supervise mode sets Obsolete
 	if err := in.inheritURL(); err != nil {
 		return err
 	}

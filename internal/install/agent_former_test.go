@@ -1,7 +1,9 @@
 package install
 
 import (
+	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -147,5 +149,108 @@ func TestTheFormerArbiterSharesNoFileWithTheNewOne(t *testing.T) {
 				t.Errorf("%s of %s is %s", flag, former, own)
 			}
 		}
+	}
+}
+
+// reinstall writes the files that an installation with these flags leaves in dir.
+func reinstall(t *testing.T, dir string, flags map[string]string) (*systemd.Settings, error) {
+	in, _ := reinstalling(t)
+	in.service.SettingsFile = filepath.Join(dir, "agent.env")
+	in.service.plan = nil // it would look for etcd
+	in.options.RunAs = "root"
+	for name, value := range flags {
+		if strings.HasSuffix(name, "-file") {
+			value = filepath.Join(dir, value)
+		}
+		s := setting.Text(new(string), name, "")
+		noError(t, s.Offer("the test", value))
+		in.options.Settings = append(in.options.Settings, s)
+	}
+	if err := in.prepare(t.Context()); err != nil {
+		return nil, err
+	}
+	for _, f := range in.Files {
+		noError(t, os.WriteFile(f.Path, f.Data, 0o600))
+	}
+	text := strings.Join(in.Settings.Environ(), "\n")
+	noError(t, os.WriteFile(in.service.SettingsFile, []byte(text), 0o600))
+	for _, path := range in.Obsolete {
+		noError(t, os.Remove(path))
+	}
+	return in.Settings, nil
+}
+
+// movedFromA is the directory of an agent that has moved from the arbiter a to b.
+func movedFromA(t *testing.T) string {
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		"arbiter-token": "b", "arbiter-ca.crt": "b",
+		"former-arbiter-token": "a", "former-arbiter-ca.crt": "a",
+		"agent.env": strings.ReplaceAll(`TWOK_ARBITER=https://b/p
+TWOK_ARBITER_TOKEN_FILE=DIR/arbiter-token
+TWOK_ARBITER_CA_FILE=DIR/arbiter-ca.crt
+TWOK_FORMER_ARBITER=https://a/p
+TWOK_FORMER_ARBITER_TOKEN_FILE=DIR/former-arbiter-token
+TWOK_FORMER_ARBITER_CA_FILE=DIR/former-arbiter-ca.crt`, "DIR", dir)} {
+		noError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+	}
+	noError(t, os.Mkdir(filepath.Join(dir, "c"), 0o700))
+	noError(t, os.WriteFile(filepath.Join(dir, "c", "file"), []byte("c"), 0o600))
+	return dir
+}
+
+func TestEachArbiterKeepsItsFilesWhenAMoveIsRepeated(t *testing.T) {
+	backToA := map[string]string{"arbiter": "https://a/q",
+		"arbiter-token-file": "former-arbiter-token", "arbiter-ca-file": "former-arbiter-ca.crt"}
+	toC := map[string]string{"arbiter": "https://c/p",
+		"arbiter-token-file": "c/file", "arbiter-ca-file": "c/file"}
+	for name, c := range map[string]struct {
+		move, more      map[string]string
+		current, former string
+	}{
+		"on": {toC, map[string]string{"former-arbiter": "https://b/p",
+			"former-arbiter-token-file": "arbiter-token",
+			"former-arbiter-ca-file":    "arbiter-ca.crt"}, "c", "b"},
+		"back":                 {backToA, map[string]string{"former-arbiter": "https://b/p"}, "a", "b"},
+		"back, with no former": {backToA, map[string]string{"former-arbiter": ""}, "a", ""},
+	} {
+		dir := movedFromA(t)
+		maps.Copy(c.more, c.move)
+		for run := range 2 {
+			settings, err := reinstall(t, dir, c.more)
+			noError(t, err)
+			for _, flag := range formerFiles {
+				for flag, want := range map[string]string{flag: c.current, "former-" + flag: c.former} {
+					variable := setting.Variable(flag)
+					path := Service{Name: "agent", SettingsFile: settings.Path}.copyPath(variable)
+					got, err := os.ReadFile(path)
+					isNamed := settings.Get(variable) == path
+					if string(got) != want || isNamed != (want != "") {
+						t.Errorf("%s, run %d: --%s is %q, and its copy has %q, want %q: %v",
+							name, run, flag, settings.Get(variable), got, want, err)
+					}
+				}
+			}
+		}
+	}
+}
+
+func TestNoFileIsDeletedThatASettingNames(t *testing.T) {
+	settings, err := reinstall(t, movedFromA(t), map[string]string{"former-arbiter": "",
+		"backup": "https://a/p", "backup-ca-file": "former-arbiter-ca.crt"})
+	noError(t, err)
+	if got, err := os.ReadFile(settings.Get("TWOK_BACKUP_CA_FILE")); string(got) != "a" {
+		t.Errorf("the CA of the backups is %q: %v", got, err)
+	}
+}
+
+func TestAGivenFileOfTheFormerArbiterMustExist(t *testing.T) {
+	dir := movedFromA(t)
+	noError(t, os.Remove(filepath.Join(dir, "arbiter-token")))
+	_, err := reinstall(t, dir, map[string]string{"arbiter": "https://c/p",
+		"arbiter-token-file": "c/file", "former-arbiter": "https://b/p",
+		"former-arbiter-token-file": "arbiter-token"})
+	if err == nil || !strings.Contains(err.Error(), "--former-arbiter-token-file") {
+		t.Errorf("got %v", err)
 	}
 }

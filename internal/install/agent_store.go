@@ -147,8 +147,7 @@ func (in *installation) dropUnusedCopies() error {
 		used = append(used, other.Environ()...)
 	}
 	for _, path := range in.service.copies(installed) {
-		names := func(v string) bool { return strings.HasSuffix(v, "="+path) }
-		if !slices.ContainsFunc(used, names) && !slices.Contains(in.Obsolete, path) {
+		if !namesFile(used, path) && !slices.Contains(in.Obsolete, path) {
 			in.Obsolete = append(in.Obsolete, path)
 		}
 	}

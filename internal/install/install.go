@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -259,13 +260,20 @@ func (in *installation) prepare(ctx context.Context) (err error) {
 	if err := in.copyURLs(); err != nil {
 		return err
 	}
-	in.separateFormerFiles()
+	if svc.Name == "agent" {
+		if err := in.separateFormerFiles(); err != nil {
+			return err
+		}
+		in.tidyFormerFiles()
+	}
 	if err := in.provideFiles(); err != nil {
 		return err
 	}
 	if svc.Name == "agent" {
 		in.allowBackupDirectory()
 	}
+	in.Obsolete = slices.DeleteFunc(in.Obsolete,
+		func(path string) bool { return namesFile(in.Settings.Environ(), path) })
 	return in.dropUnusedCopies()
 }
 

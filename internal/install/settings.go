@@ -105,6 +105,11 @@ func (svc Service) copies(s *systemd.Settings) (paths []string) {
 	return paths
 }
 
+// namesFile says whether one of these variables has the path as its value.
+func namesFile(environ []string, path string) bool {
+	return slices.ContainsFunc(environ, func(v string) bool { return strings.HasSuffix(v, "="+path) })
+}
+
 // provideFiles lets the service read the files that its settings name. Only a file that was given
 // just now is copied, because root would copy whatever the writer of an older settings file named.
 func (in *installation) provideFiles() error {
