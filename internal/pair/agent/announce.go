@@ -46,9 +46,8 @@ type announcedStarts struct {
 	rejoinDone atomic.Bool
 	// rejoinUnderWay says that a rejoin has begun, and that nothing but its own work delays it.
 	rejoinUnderWay atomic.Bool
-	// joinFailed says that the agent has to ask again to be added as a learner, which is no progress.
-	// Only afterStep uses it.
-	joinFailed bool
+	// joining says that the survivor has yet to answer the request for a learner.
+	joining atomic.Bool
 }
 
 // announcement is a start of etcd that waits for the agent.
@@ -80,8 +79,8 @@ func (a *announcedStarts) state(p etcdprocess.Process, flagsRead bool,
 // afterStep lets the waiting starts go on, unless the core is about to take the locks or may be.
 func (a *announcedStarts) afterStep(e failover.Event, s *failover.State, now time.Time) {
 	a.rejoinDone.Store(!rejoining(s))
-	a.joinFailed = s.JoinWait > 0 || a.joinFailed && s.Phase != failover.Preparing
-	a.rejoinUnderWay.Store(rejoinUnderWay(s, a.joinFailed))
+	a.rejoinUnderWay.Store(rejoinUnderWay(s))
+	a.joining.Store(s.Phase == failover.Joining)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	// A claimer's etcd must start at once, and an arbiter that is away must not delay a restart.
@@ -204,14 +203,11 @@ func rejoining(s *failover.State) bool {
 
 // rejoinUnderWay does not ask for a running etcd before the data are prepared, because supervise
 // mode has none then.
-func rejoinUnderWay(s *failover.State, joinFailed bool) bool {
-	switch s.Phase {
-	case failover.Joining:
-		return !joinFailed
-	case failover.Preparing:
+func rejoinUnderWay(s *failover.State) bool {
+	if s.Phase == failover.Preparing {
 		return true
 	}
-	return s.Obs.Running && s.Phase.Rejoins() &&
+	return s.Obs.Running && s.Phase.Rejoins() && s.Phase != failover.Joining &&
 		(s.Why == failover.None || s.Why == failover.CatchingUpLog)
 }
 
@@ -220,13 +216,16 @@ func rejoinUnderWay(s *failover.State, joinFailed bool) bool {
 func (a *announcedStarts) awaitRejoin(ctx context.Context, etcd func() etcdprocess.Process) {
 	ctx, cancel := context.WithTimeout(ctx, RejoinHookTimeout)
 	defer cancel()
-	lastProgress := time.Now()
-	for !a.rejoinDone.Load() && time.Since(lastProgress) < HookTimeout {
+	for idle := time.Duration(0); !a.rejoinDone.Load() && idle < HookTimeout; {
+		began := time.Now()
 		if a.hasEnded(etcd()) || !clock.Sleep(ctx, 20*time.Millisecond) {
 			return
 		}
-		if a.rejoinUnderWay.Load() {
-			lastProgress = time.Now()
+		switch {
+		case a.rejoinUnderWay.Load():
+			idle = 0
+		case !a.joining.Load(): // a request is no progress, as it may be refused, but it takes its time
+			idle += time.Since(began)
 		}
 	}
 }

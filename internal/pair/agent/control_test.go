@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"twok/arbiter"
+	"twok/internal/clock"
 	etcdprocess "twok/internal/etcd/process"
 	"twok/internal/pair/failover"
 )
@@ -46,27 +47,32 @@ func TestAwaitRejoin(t *testing.T) {
 	}
 }
 
-// The agent asks again and again, and each time passes through Joining.
-func TestAwaitRejoinEndsIfNoLearnerIsAdded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var starts announcedStarts
-		refused := failover.State{Phase: failover.Lost, JoinWait: 1}
-		again := failover.State{Phase: failover.Joining}
-		again.Obs.Running = true
-		began := time.Now()
-		starts.afterStep(failover.Event{}, &refused, began)
-		starts.afterStep(failover.Event{}, &again, began)
-		starts.awaitRejoin(t.Context(),
-			func() etcdprocess.Process { return etcdprocess.Process{Running: true} })
-		if got := time.Since(began).Round(time.Second); got != HookTimeout {
-			t.Errorf("waited for %v, want %v", got, HookTimeout)
-		}
-		starts.afterStep(failover.Event{}, &failover.State{Phase: failover.Preparing}, began)
-		starts.afterStep(failover.Event{}, &again, began)
-		if !starts.rejoinUnderWay.Load() {
-			t.Error("the refusal also counts in the next rejoin")
-		}
-	})
+// The agent asks for a learner again and again, and pauses for a second after each failure.
+func TestAwaitRejoinWaitsForTimeoutsButNotForRefusals(t *testing.T) {
+	for name, c := range map[string]struct{ request, want time.Duration }{
+		"refusals": {100 * time.Millisecond, HookTimeout + time.Second},
+		"timeouts": {8 * time.Second, RejoinHookTimeout},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var starts announcedStarts
+			stay := func(phase failover.Phase, d time.Duration) bool {
+				s := failover.State{Phase: phase}
+				s.Obs.Running = true
+				starts.afterStep(failover.Event{}, &s, time.Now())
+				return clock.Sleep(t.Context(), d)
+			}
+			go func() {
+				for stay(failover.Joining, c.request) && stay(failover.Lost, time.Second) {
+				}
+			}()
+			began := time.Now()
+			starts.awaitRejoin(t.Context(),
+				func() etcdprocess.Process { return etcdprocess.Process{Running: true} })
+			if got := time.Since(began).Round(time.Second); got != c.want {
+				t.Errorf("%s: waited for %v, want %v", name, got, c.want)
+			}
+		})
+	}
 }
 
 func TestAwaitRejoinEndsWithItsEtcd(t *testing.T) {
