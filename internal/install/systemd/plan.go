@@ -73,10 +73,16 @@ func (p *Plan) Print(w io.Writer) error {
 // Apply writes the files and starts the service, and logs each step. It says whether it changed a
 // file or started anything. The user must exist.
 func (p *Plan) Apply(ctx context.Context, log io.Writer) (changed bool, err error) {
-	changed, err = p.writeFiles(log)
-	if err == nil {
-		err = p.commands(&changed).run(ctx, log)
+	before, err := p.Snapshot()
+	if err != nil {
+		return false, err
 	}
+	if changed, err = p.writeFiles(log); err != nil {
+		// The next run would take the new copies for those that the old settings name.
+		_, restoreErr := before.Restore(ctx, log)
+		return false, errors.Join(err, restoreErr)
+	}
+	err = p.commands(&changed).run(ctx, log)
 	return changed, err
 }
 

@@ -45,3 +45,25 @@ func TestSnapshotRestores(t *testing.T) {
 		t.Errorf("the link is gone, or the new file is not: %v", err)
 	}
 }
+
+func TestAFailedWriteLeavesTheFilesAsTheyWere(t *testing.T) {
+	if os.Getuid() != 0 {
+		t.Skip("the files belong to root")
+	}
+	dir := t.TempDir()
+	token, dangling := filepath.Join(dir, "token"), filepath.Join(dir, "dangling")
+	t.Setenv("PATH", dir)
+	if err := errors.Join(os.WriteFile(filepath.Join(dir, "systemctl"), []byte("#!/bin/sh\n"), 0o700),
+		os.WriteFile(token, []byte("old"), 0o600), os.Symlink("nowhere", dangling)); err != nil {
+		t.Fatal(err)
+	}
+	p := Plan{Name: "twok-test.service", Unit: &Unit{},
+		Settings: &Settings{Path: filepath.Join(dangling, "agent.env")},
+		Files:    []File{{Path: token, Data: []byte("new")}}}
+	if _, err := p.Apply(t.Context(), io.Discard); !errors.Is(err, os.ErrExist) {
+		t.Errorf("got %v", err)
+	}
+	if data, err := os.ReadFile(token); string(data) != "old" {
+		t.Errorf("the token is %q: %v", data, err)
+	}
+}
