@@ -11,7 +11,6 @@ import (
 	"twok/internal/daemon/setting"
 	"twok/internal/install/systemd"
 	"twok/internal/pair/stores"
-	"twok/internal/textfile"
 	"twok/internal/ui"
 )
 
@@ -92,57 +91,6 @@ func (in *installation) keepFormerFiles(installed *systemd.Settings) {
 			in.Settings.Set(setting.Variable("former-"+flag), in.service.value(installed, flag))
 		}
 	}
-}
-
-// separateFormerFiles keeps the two arbiters from sharing a copy, because this or a later
-// installation replaces it for one of them.
-func (in *installation) separateFormerFiles() error {
-	installed, err := systemd.ReadSettings(in.service.SettingsFile)
-	if err != nil {
-		return err
-	}
-	for _, flag := range formerFiles {
-		file := strings.TrimPrefix(flag, "arbiter")
-		if in.isGiven(flag) {
-			err = errors.Join(err, in.takeFile(installed, "arbiter", "former-arbiter", file))
-		}
-		if in.get("former-arbiter") != "" {
-			err = errors.Join(err, in.takeFile(installed, "former-arbiter", "arbiter", file))
-		}
-	}
-	return err
-}
-
-// takeFile gives an arbiter its own copy of a file, if its setting names the other arbiter's.
-func (in *installation) takeFile(installed *systemd.Settings, arbiter, other, file string) error {
-	flag := arbiter + file
-	variable, path := setting.Variable(flag), in.get(flag)
-	if path != in.service.copyPath(setting.Variable(other+file)) {
-		return nil
-	}
-	hasURL := func(flag string) bool {
-		return stores.Normalize(in.service.value(installed, flag)) == stores.Normalize(in.get(arbiter))
-	}
-	// If the command is repeated, that file is the other arbiter's by now.
-	own := in.service.copyPath(variable)
-	if hasURL(arbiter) && !hasURL(other) && installed.Get(variable) == own {
-		fmt.Fprintf(in.options.Log, "--%s stays %s, because %s belongs to another arbiter\n",
-			flag, own, path)
-		in.Settings.Set(variable, own)
-		return nil
-	}
-	data, err := textfile.ReadBytes(path)
-	switch {
-	case err == nil:
-		s, _ := secrecy(variable)
-		in.addFile(flag, systemd.File{Data: data, Secrecy: s, From: path})
-	case in.isGiven(flag):
-		return ui.UsageError("--%s: %w", flag, err)
-	default: // no reason to refuse the move, which may be meant to repair this
-		fmt.Fprintln(in.options.Log, "warning: the old record cannot be retired:", err)
-		in.Settings.Set(variable, "")
-	}
-	return nil
 }
 
 // mayReuseRetired lets a pair move back to an arbiter. A member that has never left it was probably

@@ -235,12 +235,28 @@ func TestEachArbiterKeepsItsFilesWhenAMoveIsRepeated(t *testing.T) {
 	}
 }
 
+// A shared token would go to the store of the backups when the pair moves on.
+func TestTheBackupsShareNoFileWithAnArbiter(t *testing.T) {
+	for file, want := range map[string]string{"arbiter-token": "b", "former-arbiter-token": "a"} {
+		dir := movedFromA(t)
+		_, err := reinstall(t, dir,
+			map[string]string{"backup": "https://" + want + "/p", "backup-token-file": file})
+		noError(t, err)
+		settings, err := reinstall(t, dir, map[string]string{"arbiter": "https://c/p",
+			"arbiter-token-file": "c/file", "former-arbiter": "https://b/p"})
+		noError(t, err)
+		if got, err := os.ReadFile(settings.Get("TWOK_BACKUP_TOKEN_FILE")); string(got) != want {
+			t.Errorf("%s: the backups' token is %q, want %q: %v", file, got, want, err)
+		}
+	}
+}
+
 func TestNoFileIsDeletedThatASettingNames(t *testing.T) {
 	settings, err := reinstall(t, movedFromA(t), map[string]string{"former-arbiter": "",
-		"backup": "https://a/p", "backup-ca-file": "former-arbiter-ca.crt"})
+		"backup": "https://a/p", "backup-client-cert-file": "former-arbiter-ca.crt"})
 	noError(t, err)
-	if got, err := os.ReadFile(settings.Get("TWOK_BACKUP_CA_FILE")); string(got) != "a" {
-		t.Errorf("the CA of the backups is %q: %v", got, err)
+	if got, err := os.ReadFile(settings.Get("TWOK_BACKUP_CLIENT_CERT_FILE")); string(got) != "a" {
+		t.Errorf("the certificate for the backups is %q: %v", got, err)
 	}
 }
 

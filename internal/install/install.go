@@ -261,7 +261,7 @@ func (in *installation) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	if svc.Name == "agent" {
-		if err := in.separateFormerFiles(); err != nil {
+		if err := in.separateCopies(); err != nil {
 			return err
 		}
 		in.tidyFormerFiles()
