@@ -46,8 +46,8 @@ type announcedStarts struct {
 	rejoinDone atomic.Bool
 	// rejoinUnderWay says that a rejoin has begun, and that nothing but its own work delays it.
 	rejoinUnderWay atomic.Bool
-	// joining says that the survivor has yet to answer the request for a learner.
-	joining atomic.Bool
+	// addsLearner says that the survivor has yet to answer the request for a learner.
+	addsLearner atomic.Bool
 }
 
 // announcement is a start of etcd that waits for the agent.
@@ -80,7 +80,7 @@ func (a *announcedStarts) state(p etcdprocess.Process, flagsRead bool,
 func (a *announcedStarts) afterStep(e failover.Event, s *failover.State, now time.Time) {
 	a.rejoinDone.Store(!rejoining(s))
 	a.rejoinUnderWay.Store(rejoinUnderWay(s))
-	a.joining.Store(s.Phase == failover.Joining)
+	a.addsLearner.Store(s.SiteAction == failover.AddLearner)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	// A claimer's etcd must start at once, and an arbiter that is away must not delay a restart.
@@ -224,7 +224,7 @@ func (a *announcedStarts) awaitRejoin(ctx context.Context, etcd func() etcdproce
 		switch {
 		case a.rejoinUnderWay.Load():
 			idle = 0
-		case !a.joining.Load(): // a request is no progress, as it may be refused, but it takes its time
+		case !a.addsLearner.Load(): // the request takes its time, but is no progress: it may be refused
 			idle += time.Since(began)
 		}
 	}

@@ -34,6 +34,9 @@ func TestAwaitRejoin(t *testing.T) {
 			var s failover.State
 			s.Phase = c.phase
 			s.Why = c.why
+			if c.phase == failover.Joining {
+				s.SiteAction = failover.AddLearner
+			}
 			s.Obs.Running = c.etcdRuns
 			began := time.Now()
 			starts.afterStep(failover.Event{}, &s, began)
@@ -47,7 +50,7 @@ func TestAwaitRejoin(t *testing.T) {
 	}
 }
 
-// The agent asks for a learner again and again, and pauses for a second after each failure.
+// The agent asks for a learner again and again, and reads the member list after each failure.
 func TestAwaitRejoinWaitsForTimeoutsButNotForRefusals(t *testing.T) {
 	for name, c := range map[string]struct{ request, want time.Duration }{
 		"refusals": {100 * time.Millisecond, HookTimeout + time.Second},
@@ -55,14 +58,14 @@ func TestAwaitRejoinWaitsForTimeoutsButNotForRefusals(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var starts announcedStarts
-			stay := func(phase failover.Phase, d time.Duration) bool {
-				s := failover.State{Phase: phase}
+			stay := func(action failover.ActionKind, d time.Duration) bool {
+				s := failover.State{Phase: failover.Joining, SiteAction: action}
 				s.Obs.Running = true
 				starts.afterStep(failover.Event{}, &s, time.Now())
 				return clock.Sleep(t.Context(), d)
 			}
 			go func() {
-				for stay(failover.Joining, c.request) && stay(failover.Lost, time.Second) {
+				for stay(failover.AddLearner, c.request) && stay(failover.ListMembers, time.Second) {
 				}
 			}()
 			began := time.Now()
