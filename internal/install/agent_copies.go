@@ -23,11 +23,11 @@ func (in *installation) separateCopies() error {
 	}
 	for _, file := range []string{"-ca-file", "-token-file"} {
 		for _, store := range storeFlags {
-			// The installer itself hands the files of the arbiter that is left to the former one.
-			isNew := in.isGiven(store+file) || store == "former-arbiter"
+			// Only a given file is copied, but keepFormerFiles sets the former arbiter's without a flag.
+			mayCopy := in.isGiven(store+file) || store == "former-arbiter"
 			for _, other := range storeFlags {
 				shares := in.get(store+file) == in.service.copyPath(setting.Variable(other+file))
-				if shares && other != store && isNew && in.get(store) != "" {
+				if shares && other != store && mayCopy && in.get(store) != "" {
 					err = errors.Join(err, in.takeCopy(installed, store, other, file))
 				}
 			}

@@ -187,7 +187,7 @@ func (p *Prepared) Apply(ctx context.Context) (_ Result, err error) {
 	if err != nil {
 		return Result{}, err
 	}
-	changed, err := in.Apply(ctx, in.options.Log)
+	changed, err := in.Apply(ctx, in.options.Log, p.before)
 	if err != nil {
 		return Result{}, ui.Hint(err, "fix the cause, and run the same command again")
 	}

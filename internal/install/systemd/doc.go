@@ -4,7 +4,8 @@
 //	settings, err := systemd.ReadSettings("/etc/twok/agent.env")
 //	plan := &systemd.Plan{Name: "twok-agent.service", Unit: unit, Settings: settings, ...}
 //	trial, err := plan.Try()          // runs the command's own check as the service's user
-//	changed, err := plan.Apply(ctx, os.Stderr)
+//	before, err := plan.Snapshot()
+//	changed, err := plan.Apply(ctx, os.Stderr, before)
 //	state, err := systemd.Wait(ctx, plan.Name, os.Stderr, ready)
 //
 // What a command needs is for its caller to say. This package knows files, users and systemd.

@@ -71,12 +71,9 @@ func (p *Plan) Print(w io.Writer) error {
 }
 
 // Apply writes the files and starts the service, and logs each step. It says whether it changed a
-// file or started anything. The user must exist.
-func (p *Plan) Apply(ctx context.Context, log io.Writer) (changed bool, err error) {
-	before, err := p.Snapshot()
-	if err != nil {
-		return false, err
-	}
+// file or started anything. If a write fails, it restores the snapshot. The user must exist.
+func (p *Plan) Apply(ctx context.Context, log io.Writer,
+	before Snapshot) (changed bool, err error) {
 	if changed, err = p.writeFiles(log); err != nil {
 		// The next run would take the new copies for those that the old settings name.
 		_, restoreErr := before.Restore(ctx, log)

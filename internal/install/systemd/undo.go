@@ -66,7 +66,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// Snapshot is for a plan that replaces no other unit.
+// Snapshot saves the files that Apply writes or finds obsolete, but not the units that it replaces.
 func (p *Plan) Snapshot() (Snapshot, error) {
 	var written []string
 	for _, f := range p.files() {

@@ -60,7 +60,11 @@ func TestAFailedWriteLeavesTheFilesAsTheyWere(t *testing.T) {
 	p := Plan{Name: "twok-test.service", Unit: &Unit{},
 		Settings: &Settings{Path: filepath.Join(dangling, "agent.env")},
 		Files:    []File{{Path: token, Data: []byte("new")}}}
-	if _, err := p.Apply(t.Context(), io.Discard); !errors.Is(err, os.ErrExist) {
+	before, err := p.Snapshot()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := p.Apply(t.Context(), io.Discard, before); !errors.Is(err, os.ErrExist) {
 		t.Errorf("got %v", err)
 	}
 	if data, err := os.ReadFile(token); string(data) != "old" {
